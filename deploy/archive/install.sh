@@ -65,6 +65,7 @@ install_service() {
 	getent passwd erlmcp >/dev/null ||
 		useradd --system --user-group --home-dir /var/lib/erlmcp --shell /usr/sbin/nologin erlmcp
 	install -d -o erlmcp -g erlmcp -m 750 /var/lib/erlmcp /var/log/erlmcp
+	mkdir -p /var/backups # the unit protects it only if it exists when the node starts
 	chown root:erlmcp /etc/erlmcp/erlmcp.env
 	chmod 640 /etc/erlmcp/erlmcp.env
 	install -D -m 644 -t "$units" share/erlmcp/*.service share/erlmcp/*.timer

@@ -155,11 +155,10 @@ print_notes_for_new_hosts() {
 	fi
 	if [ "$(count "$nodes")" -gt 1 ] && ! is_loopback "$first"; then
 		echo "Any host can run a server, so files that servers read or write need shared storage."
-		echo "On each host, \`erlmcp-admin doctor\` names a granted path that is missing."
+		echo "On each host, \`erlmcp-admin doctor\` names a granted path that it cannot use."
 	fi
-	if uses_systemd && grep -Eq '"write"|/home/|/root/' "$servers_file"; then
-		echo "The service cannot see home directories, and a server can write only to paths that a"
-		echo "drop-in lists in ReadWritePaths= (doc/reference/node-options.md). Check the paths in servers.json."
+	if uses_systemd && [ -z "$old_nodes" ] && grep -Eq '/home/|/root/' "$servers_file"; then
+		echo "The service cannot see home directories. Check the paths in servers.json."
 	fi
 	# 0.8.0 used the first node's own port. Logins and redirect URIs depend on it, so it stays.
 	if is_first_growth && [ "$url" = "https://$first:8080" ]; then

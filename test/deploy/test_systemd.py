@@ -121,13 +121,11 @@ def serve_sandboxed(directory, *units):
 
 
 def test_mcp_servers():
-    """MCP servers for Node.js run with the drop-in for them, and not without it"""
+    """MCP servers for Node.js run under the unit, without a drop-in"""
     if not shutil.which("systemd-analyze") or not shutil.which("node"):
         pytest.skip("systemd or Node.js is not installed")
     with tempfile.TemporaryDirectory(prefix="erlmcp-sandbox-") as directory:
-        assert "1 tool" in serve_sandboxed(directory, UNIT, SERVERS)
-        refused = serve_sandboxed(directory, UNIT)
-        assert "tool" not in refused, refused
+        assert "1 tool" in serve_sandboxed(directory, UNIT)
 
 
 class Manager:

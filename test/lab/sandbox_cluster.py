@@ -18,7 +18,6 @@ UNDER_SYSTEMD = (
     sys.executable,
     os.path.join(TOP, "test", "deploy", "sandbox.py"),
     os.path.join(UNITS, "erlmcp.service"),
-    os.path.join(UNITS, "erlmcp-mcp-servers.conf"),
     "--",
 )
 
