@@ -36,6 +36,8 @@ def install(module):
     package = module.params["package"]
     host.PACKAGE.write_text("")
     if package.endswith(".deb"):
+        # An empty node may still run, and the package would start it again with its old settings.
+        module.run_command("systemctl stop erlmcp")
         # The plan has rejected any downgrade that the operator did not request.
         command = host.apt_install("--reinstall", "--allow-downgrades", package)
         host.run(module, command, "Cannot install the package")
