@@ -208,14 +208,14 @@ json_t *upstream_check_warnings(const struct upstream_set *served, json_t *docum
 	return warnings;
 }
 
-json_t *upstream_check_missing_paths(const struct upstream_set *served)
+json_t *upstream_check_unusable_grants(const struct upstream_set *served)
 {
 	json_t *warnings = json_object();
 
 	if (served == NULL)
 		return warnings;
 	QUEUE_EACH (const struct upstream, up, &served->upstreams, link) {
-		json_t *warning = up->removed ? NULL : grants_describe_missing(up->config);
+		json_t *warning = up->removed ? NULL : grants_describe_unusable(up->config);
 
 		if (warning != NULL)
 			(void)json_object_set_new(warnings, up->config->name, warning);

@@ -50,8 +50,8 @@ CHECKED enum status upstream_check_tool_set(const struct upstream_set *set, cons
 json_t *upstream_check_warnings(const struct upstream_set *served, json_t *document,
                                 bool check_all);
 
-/* Return a new object with the result of grants_describe_missing() for each upstream in service
+/* Return a new object with the result of grants_describe_unusable() for each upstream in service
  * that has one, by name. served may be NULL. HTTP thread only. */
-json_t *upstream_check_missing_paths(const struct upstream_set *served);
+json_t *upstream_check_unusable_grants(const struct upstream_set *served);
 
 #endif

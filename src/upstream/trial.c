@@ -42,7 +42,7 @@ struct upstream_trial {
 	int64_t deadline_ms; /* for the result or, once it is closed, for freeing it */
 	int64_t install_deadline_ms;
 	struct buf warnings;
-	json_t *missing_paths; /* see upstream_trial_missing_paths(); owned */
+	json_t *unusable_grants; /* see upstream_trial_unusable_grants(); owned */
 	bool closed;
 	bool tests_all; /* see upstream_trial_start_all() */
 };
@@ -130,7 +130,7 @@ static void trial_free(struct upstream_trial *trial)
 	confinement_free(set->confinement);
 	output_log_free(set->output);
 	json_decref(set->logins);
-	json_decref(trial->missing_paths);
+	json_decref(trial->unusable_grants);
 	buf_close(&trial->warnings);
 	free(trial);
 }
@@ -175,10 +175,10 @@ static bool is_working(struct upstream *up)
 
 static void check_sandbox_paths(struct upstream_trial *trial, const struct upstream *up)
 {
-	json_t *warning = grants_describe_missing(up->config);
+	json_t *warning = grants_describe_unusable(up->config);
 
 	if (warning != NULL)
-		(void)json_object_set_new(trial->missing_paths, up->config->name, warning);
+		(void)json_object_set_new(trial->unusable_grants, up->config->name, warning);
 }
 
 /* Rebuilding the catalogs of 200 servers would stall every member for a second. */
@@ -238,7 +238,7 @@ static struct upstream_trial *start_trial(struct upstream_set *set, json_t *docu
 	struct upstream_set *own;
 
 	buf_init(&trial->warnings, SIZE_MAX);
-	trial->missing_paths = json_object();
+	trial->unusable_grants = json_object();
 	trial->tests_all = tests_all;
 	own = &trial->set;
 	*own = (struct upstream_set){.served = set,
@@ -330,7 +330,7 @@ static void fail_start(struct upstream_trial *trial, const struct upstream *up, 
 	const bool may_conflict = up->config->url == NULL && package_is_ready(up->package) &&
 	                          old != NULL && old->has_started && old->config->url == NULL &&
 	                          old->n_instances > 0;
-	const char *missing = json_opt_str(trial->missing_paths, up->config->name);
+	const char *missing = json_opt_str(trial->unusable_grants, up->config->name);
 	json_auto_t *advised = NULL;
 
 	if (missing != NULL)
@@ -454,9 +454,9 @@ const char *upstream_trial_warnings(struct upstream_trial *trial)
 	return text == NULL ? "" : text;
 }
 
-json_t *upstream_trial_missing_paths(const struct upstream_trial *trial)
+json_t *upstream_trial_unusable_grants(const struct upstream_trial *trial)
 {
-	return trial == NULL ? NULL : trial->missing_paths;
+	return trial == NULL ? NULL : trial->unusable_grants;
 }
 
 const char *upstream_trial_awaited(const struct upstream_trial *trial, bool *ret_installing)

@@ -40,9 +40,9 @@ void upstream_trial_close(struct upstream_trial *trial);
 const char *upstream_trial_warnings(struct upstream_trial *trial);
 
 /* Return a borrowed object that maps the name of each new or changed upstream whose "sandbox" lists
- * paths that this node lacks to a printable warning without secrets. Returns NULL if trial is NULL.
- */
-json_t *upstream_trial_missing_paths(const struct upstream_trial *trial);
+ * paths that this node cannot use to a printable warning without secrets. Returns NULL if trial is
+ * NULL. */
+json_t *upstream_trial_unusable_grants(const struct upstream_trial *trial);
 
 /* Return the borrowed name of an upstream that the trial is waiting for, or NULL if there is none
  * or trial is NULL. One whose package is being installed comes first, and sets *ret_installing. */

@@ -208,13 +208,11 @@ def test_missing_sandbox_path():
         lab.nodes[2].settings["HOME"] = "/absent"
         entry = server("get", command="/usr/bin/python3", sandbox={"read": ["~/share"]})
         lab.serve()
-        expected = (
-            f'"a": a path in "sandbox" does not exist: /absent/share (on {lab.nodes[2].name})'
-        )
+        expected = f'"a": a path in "sandbox" is missing: /absent/share (on {lab.nodes[2].name})'
         # A member that stalls is left out of a check.
         wait_until(lambda: expected in apply(lab, {"a": entry}, "--dry-run"), WAIT_TIMEOUT_S)
         failing = shell("exit 1", sandbox={"write": ["/absent/a", "/absent/b"]})
-        assert "does not exist: /absent/a, /absent/b" in apply(
+        assert "is missing: /absent/a, /absent/b" in apply(
             lab, {"a": failing}, "--dry-run", status=1
         )
         apply(lab, {"a": entry})
@@ -222,9 +220,7 @@ def test_missing_sandbox_path():
         def findings(node):
             return node.admin("doctor", "--json", code=None).stdout
 
-        wait_until(
-            lambda: "does not exist: /absent/share" in findings(lab.nodes[2]), WAIT_TIMEOUT_S
-        )
+        wait_until(lambda: "is missing: /absent/share" in findings(lab.nodes[2]), WAIT_TIMEOUT_S)
         assert "a path in" not in findings(lab.nodes[0])
 
 

@@ -92,7 +92,7 @@ struct change {
 	struct participant participants[PARTICIPANTS_MAX];
 	char progress[REVISION_PROGRESS_MAX]; /* the last text for on_progress */
 	json_t *checked;
-	json_t *missing_paths; /* {WARNING: {NODE: true}} */
+	json_t *unusable_grants; /* {WARNING: {NODE: true}} */
 	struct buf report;
 	size_t description_start; /* in report */
 	struct buf missed;        /* as in struct revision_change_result */
@@ -240,13 +240,13 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 		update_check(check);
 	}
 	describe_progress(gw, check, progress);
-	send_message(gw, from,
-	             json_pack("{s:s, s:I, s:s, s:i, s:o, s:o, s:O*}", "type", "state", "id", id,
-	                       "node", node_name(gw), "state",
-	                       check == NULL ? CHECK_MISSING : (int)check->state, "cause",
-	                       json_text(check == NULL ? "" : check->cause), "progress",
-	                       json_text(progress), "missing_paths",
-	                       check == NULL ? NULL : upstream_trial_missing_paths(check->trial)));
+	send_message(
+	    gw, from,
+	    json_pack("{s:s, s:I, s:s, s:i, s:o, s:o, s:O*}", "type", "state", "id", id, "node",
+	              node_name(gw), "state", check == NULL ? CHECK_MISSING : (int)check->state,
+	              "cause", json_text(check == NULL ? "" : check->cause), "progress",
+	              json_text(progress), "missing_paths",
+	              check == NULL ? NULL : upstream_trial_unusable_grants(check->trial)));
 }
 
 /* --- The end of a change --------------------------------------------------------------------- */
@@ -318,7 +318,7 @@ static void finish(struct change *change, enum revision_change_outcome outcome, 
 		json_decref(change->proposed[part]);
 	}
 	json_decref(change->checked);
-	json_decref(change->missing_paths);
+	json_decref(change->unusable_grants);
 	buf_close(&change->report);
 	buf_close(&change->missed);
 	free(change);
@@ -565,7 +565,7 @@ static void on_committed(void *arg, enum status st, uint64_t number)
 	}
 }
 
-static void record_missing_paths(struct change *change, const char *node, json_t *by_upstream)
+static void record_unusable_grants(struct change *change, const char *node, json_t *by_upstream)
 {
 	const char *name;
 	json_t *problem;
@@ -575,21 +575,21 @@ static void record_missing_paths(struct change *change, const char *node, json_t
 
 		(void)snprintf(warning, sizeof warning, "upstream \"%s\": %s", name,
 		               json_is_string(problem) ? json_string_value(problem) : "");
-		if (json_object_get(change->missing_paths, warning) == NULL)
-			(void)json_object_set_new(change->missing_paths, warning, json_object());
-		(void)json_object_set_new(json_object_get(change->missing_paths, warning), node,
+		if (json_object_get(change->unusable_grants, warning) == NULL)
+			(void)json_object_set_new(change->unusable_grants, warning, json_object());
+		(void)json_object_set_new(json_object_get(change->unusable_grants, warning), node,
 		                          json_true());
 	}
 }
 
-static void describe_missing_paths(struct change *change)
+static void describe_unusable_grants(struct change *change)
 {
 	const char *warning;
 	json_t *nodes;
 
-	record_missing_paths(change, node_name(change->gw),
-	                     upstream_trial_missing_paths(change->local.trial));
-	json_object_foreach (change->missing_paths, warning, nodes) {
+	record_unusable_grants(change, node_name(change->gw),
+	                       upstream_trial_unusable_grants(change->local.trial));
+	json_object_foreach (change->unusable_grants, warning, nodes) {
 		const char *separator = " (on ";
 		const char *node;
 		json_t *unused;
@@ -608,7 +608,7 @@ static void describe_change(struct change *change, const struct buf *preview)
 	json_t *servers = change->proposed[REVISION_SERVERS];
 	json_t *replaced = change->replaced[REVISION_SERVERS];
 
-	describe_missing_paths(change);
+	describe_unusable_grants(change);
 	if (change->request.rollback)
 		buf_printf(&change->report, "rollback from revision %" PRIu64 " to %" PRIu64 "\n",
 		           change->base, change->request.target);
@@ -983,7 +983,7 @@ static void on_state(struct change *change, uint64_t from, json_t *message)
 	p->heard_us = frontend_now_us(change->gw->frontend);
 	p->state = (enum check_state)state;
 	(void)snprintf(p->progress, sizeof p->progress, "%s", json_get_str(message, "progress"));
-	record_missing_paths(change, node, json_object_get(message, "missing_paths"));
+	record_unusable_grants(change, node, json_object_get(message, "missing_paths"));
 	if (state == CHECK_PASSED)
 		(void)json_object_set_new(change->checked, node, json_true());
 	if (state == CHECK_FAILED) {
@@ -1001,7 +1001,7 @@ void revision_change_start(struct gateway *gw, const struct revision_change *req
 
 	*change = (struct change){
 	    .gw = gw, .request = *request, .done = done, .arg = arg, .checked = json_object()};
-	change->missing_paths = json_object();
+	change->unusable_grants = json_object();
 	change->local.id = ++gw->revision_changes->last_id;
 	change->local.check_all = request->check_all;
 	change->deadline_us = frontend_now_us(gw->frontend) + REVISION_CHANGE_TIMEOUT_S * 1000000LL;

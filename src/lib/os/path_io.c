@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "lib/base/alloc.h"
+#include "lib/os/service_paths.h"
 #include "lib/os/thread.h"
 
 enum {
@@ -450,8 +451,13 @@ int path_io_list(const char *path, struct buf *b)
 	return buf_status(b) == ST_OK ? error : ENOMEM;
 }
 
-const char *path_io_strerror(int error)
+const char *path_io_strerror(const char *path, int error)
 {
+	const bool may_be_hidden = error == ENOENT || error == EACCES;
+	const char *obstacle = may_be_hidden ? service_paths_find_obstacle(path) : NULL;
+
+	if (obstacle != NULL)
+		return obstacle;
 	return error == ETIMEDOUT ? PATH_IO_NOT_RESPONDING : strerror(error);
 }
 

@@ -60,8 +60,9 @@ CHECKED int path_io_access(const char *path, int mode);
 char *path_io_realpath(const char *path);
 /* Append the names in a directory to b, each with its NUL. Returns 0 or an errno value. */
 CHECKED int path_io_list(const char *path, struct buf *b);
-/* Return a static description of an errno value from these functions. */
-const char *path_io_strerror(int error);
+/* Return a static description of an errno value that these functions have returned for path. It
+ * says so if systemd keeps the path from this process (lib/os/service_paths.h). */
+const char *path_io_strerror(const char *path, int error);
 
 /* What has happened to one thread's operations. Compare the counts before and after a function that
  * reads several files, to learn whether it must be repeated. */

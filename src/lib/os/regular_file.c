@@ -26,11 +26,11 @@ static int check_type(const struct stat *info)
 	return S_ISDIR(info->st_mode) ? EISDIR : ENXIO;
 }
 
-static const char *describe_error(int error)
+static const char *describe_error(const char *path, int error)
 {
 	if (error == 0)
 		return NULL;
-	return error == ENXIO ? REGULAR_FILE_WRONG_TYPE : path_io_strerror(error);
+	return error == ENXIO ? REGULAR_FILE_WRONG_TYPE : path_io_strerror(path, error);
 }
 
 const char *regular_file_check(const char *path)
@@ -38,7 +38,7 @@ const char *regular_file_check(const char *path)
 	struct stat info;
 	const int error = path_io_stat(path, &info);
 
-	return describe_error(error == 0 ? check_type(&info) : error);
+	return describe_error(path, error == 0 ? check_type(&info) : error);
 }
 
 static int read_contents(int fd, struct buf *b)
@@ -106,9 +106,10 @@ static int blocking_read_trusted(const char *path, int option, struct buf *b)
 	return error;
 }
 
-static enum status status_of_read(int error, struct buf *b, const char **ret_cause)
+static enum status status_of_read(const char *path, int error, struct buf *b,
+                                  const char **ret_cause)
 {
-	*ret_cause = describe_error(error);
+	*ret_cause = describe_error(path, error);
 	if (error == ETIMEDOUT)
 		return ST_TIMEOUT;
 	if (error != 0)
@@ -120,7 +121,7 @@ static enum status status_of_read(int error, struct buf *b, const char **ret_cau
 
 enum status regular_file_read(const char *path, struct buf *b, const char **ret_cause)
 {
-	return status_of_read(path_io_run(blocking_read, path, 0, b), b, ret_cause);
+	return status_of_read(path, path_io_run(blocking_read, path, 0, b), b, ret_cause);
 }
 
 enum status regular_file_read_trusted(const char *path, struct buf *b, const char **ret_cause)
@@ -128,7 +129,7 @@ enum status regular_file_read_trusted(const char *path, struct buf *b, const cha
 	const int error = path_io_run(blocking_read_trusted, path, 0, b);
 
 	if (error != EPERM)
-		return status_of_read(error, b, ret_cause);
+		return status_of_read(path, error, b, ret_cause);
 	*ret_cause = "another user owns it or can write to it";
 	return ST_REFUSED;
 }

@@ -82,7 +82,7 @@ static void poll_token_file(struct credentials *credentials, int64_t now_ms)
 	credentials->polled_ms = now_ms;
 	error = path_io_stat(path, &st);
 	if (error != 0) {
-		cause = path_io_strerror(error);
+		cause = path_io_strerror(path, error);
 	} else if (credentials->token.len == 0 || credentials->error[0] != '\0' ||
 	           st.st_ino != credentials->inode ||
 	           memcmp(&st.st_mtim, &credentials->mtime, sizeof credentials->mtime) != 0) {

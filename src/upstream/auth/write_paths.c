@@ -72,7 +72,7 @@ const char *write_paths_check(const char *record, const json_t *granted, const c
 		return "cannot tell whether a sandbox can write to it; check upstream_home_dir";
 	error = path_io_run(list_places, path, 0, &places);
 	if (error != 0 || buf_text(&places) == NULL)
-		return path_io_strerror(error != 0 ? error : ENOMEM);
+		return path_io_strerror(path, error != 0 ? error : ENOMEM);
 	for (char *rest = (char *)grants.base; rest != NULL;) {
 		const char *grant = strsep(&rest, "\n");
 		char prefix[PATH_MAX + 2];

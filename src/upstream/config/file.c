@@ -83,7 +83,7 @@ enum status upstream_file_load(struct upstream_file *file, char reason[UPSTREAM_
 	if (file->workspace != NULL)
 		return ST_OK;
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s: cannot resolve its directory: %s",
-	               file->path, path_io_strerror(errno));
+	               file->path, path_io_strerror(file->path, errno));
 	return ST_INVALID;
 }
 

@@ -7,10 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/os/path_io.h"
+#include "lib/os/service_paths.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
@@ -138,33 +140,96 @@ void grants_check_arguments(const struct upstream_config *config)
 	}
 }
 
-static void list_missing(const struct upstream_config *config, struct buf *ret)
+/* Return the errno value with which the node's user fails to use a path, or 0. mode is R_OK or
+ * W_OK.
+ */
+static int check_access(const char *path, int mode)
 {
-	static const char *const keys[] = {"read", "write"};
-	const char *separator = "";
-	const json_t *path;
+	struct stat info;
+	const int error = path_io_stat(path, &info);
+
+	if (error != 0)
+		return error;
+	return path_io_access(path, S_ISDIR(info.st_mode) ? mode | X_OK : mode);
+}
+
+/* Return why a grant cannot take effect, as static text that can follow "is", or NULL. A sandbox
+ * only restricts a process, which has no more access than the node itself. */
+static const char *find_obstacle(const char *path, int mode)
+{
+	const char *obstacle = service_paths_find_obstacle(path);
+
+	if (obstacle != NULL)
+		return obstacle;
+	switch (check_access(path, mode)) {
+	case ENOENT:
+	case ENOTDIR:
+		return "missing";
+	case EROFS:
+		return "on a file system that is read-only for the node";
+	case EACCES:
+		return mode == W_OK ? "not writable by the node's user"
+		                    : "not readable by the node's user";
+	default:
+		return NULL;
+	}
+}
+
+static void list_unusable(const struct upstream_config *config, struct buf *ret)
+{
+	static const struct {
+		const char *key;
+		int mode;
+	} kinds[] = {{"read", R_OK}, {"write", W_OK}};
+	const char *previous = NULL;
+	const json_t *grant;
 	size_t i;
 
-	for (size_t k = 0; k < sizeof keys / sizeof keys[0]; k++) {
-		json_array_foreach (json_object_get(config->sandbox, keys[k]), i, path) {
-			struct stat st;
-			const int error = path_io_stat(json_string_value(path), &st);
+	for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
+		json_array_foreach (json_object_get(config->sandbox, kinds[k].key), i, grant) {
+			const char *path = json_string_value(grant);
+			const char *obstacle = find_obstacle(path, kinds[k].mode);
 
-			if (error != ENOENT && error != ENOTDIR)
+			if (obstacle == NULL)
 				continue;
-			buf_printf(ret, "%s%s", separator, json_string_value(path));
-			separator = ", ";
+			if (obstacle == previous)
+				buf_printf(ret, ", %s", path);
+			else
+				buf_printf(ret, "%sa path in \"sandbox\" is %s: %s",
+				           previous == NULL ? "" : "; ", obstacle, path);
+			previous = obstacle;
 		}
 	}
 }
 
-json_t *grants_describe_missing(const struct upstream_config *config)
+static void add_if_hidden(const char *key, const char *path, struct buf *ret)
+{
+	const char *obstacle = path == NULL ? NULL : service_paths_find_obstacle(path);
+
+	if (obstacle != NULL)
+		buf_printf(ret, "%sa path in \"%s\" is %s: %s", ret->len == 0 ? "" : "; ", key,
+		           obstacle, path);
+}
+
+/* A server's program and directory are granted implicitly. */
+static void list_hidden_programs(const struct upstream_config *config, struct buf *ret)
+{
+	for (size_t i = 0; config->argv[i] != NULL; i++) {
+		if (!is_listed(config, "read", config->argv[i]) &&
+		    !is_listed(config, "write", config->argv[i]))
+			add_if_hidden(i == 0 ? "command" : "args", config->argv[i], ret);
+	}
+	add_if_hidden("cwd", config->cwd, ret);
+}
+
+json_t *grants_describe_unusable(const struct upstream_config *config)
 {
 	AUTO_BUF paths = buf_with_limit(SIZE_MAX);
 	AUTO_BUF warning = buf_with_limit(SIZE_MAX);
 	char *text;
 
-	list_missing(config, &paths);
+	list_unusable(config, &paths);
+	list_hidden_programs(config, &paths);
 	if (paths.len == 0)
 		return NULL;
 	buf_u8(&paths, 0);
@@ -174,7 +239,6 @@ json_t *grants_describe_missing(const struct upstream_config *config)
 	/* A truncated secret would not be recognized, so truncation comes last. */
 	upstream_redact(config, text, paths.len);
 	text[UPSTREAM_REASON_MAX - 1] = '\0';
-	buf_printf(&warning, "a path in \"sandbox\" does not exist: ");
 	printable_text(&warning, text);
 	return buf_text(&warning) == NULL ? NULL : json_text(buf_text(&warning));
 }
