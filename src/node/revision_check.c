@@ -8,6 +8,7 @@
 #include "gateway/access/rules.h"
 #include "gateway/revision/checks.h"
 #include "gateway/revision/store.h"
+#include "lib/base/json_text.h"
 #include "lib/control/server.h"
 #include "node/config_check.h"
 #include "node/feature/problems.h"
@@ -161,4 +162,16 @@ uint64_t revision_check_node(json_t *list, const struct node_config *config, boo
 	return online && identity_may_be_member(config->data_dir)
 	           ? check_revision(list, config, files)
 	           : 0;
+}
+
+const char *revision_check_note_on_files(const json_t *list, const struct node_config *config)
+{
+	const char *rules_file = config_get_text(config, "mcp_rules_file");
+	const bool concerns_files = json_find(list, "file", config->mcp_servers_file) != NULL ||
+	                            json_find(list, "file", rules_file) != NULL;
+
+	if (!concerns_files || !identity_may_be_member(config->data_dir))
+		return NULL;
+	return "a cluster that has a revision does not use a node's servers and rules files, which "
+	       "may be outdated; `erlmcp-admin show` prints what is in force";
 }

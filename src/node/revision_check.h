@@ -19,4 +19,9 @@ uint64_t revision_check_node(json_t *list, const struct node_config *config, boo
  * environment, without contacting them. Adds nothing if no revision can be read. Blocks. */
 void revision_check_applied_servers(json_t *list, const struct node_config *config);
 
+/* Nothing updates a member's own servers and rules files, so their problems may have been corrected
+ * long ago. Return a static note that says so if the list has such a problem, or else NULL. Blocks.
+ */
+const char *revision_check_note_on_files(const json_t *list, const struct node_config *config);
+
 #endif

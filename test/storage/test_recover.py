@@ -309,9 +309,14 @@ def test_data_directory_of_another_user():
             ("backup", "salvage", file + "2"),
         ):
             expect_rejection(node, "sudo -u nobody", *args)
+        for command in "start", "restart", "foreground":
+            assert "cannot run the node as root" in node.run("erlmcp", command).stderr
+        assert "cannot read and write" not in node.admin("doctor", "--json", code=None).stdout
+        os.chown(os.path.join(node.data, "raft/state"), 0, 0)
+        assert "cannot read and write" in node.admin("doctor", "--json", code=None).stdout
 
         subprocess.run(["chown", "-R", "0", node.data], check=True)
-        os.chown(os.path.join(node.data, "identity"), NOBODY, -1)
+        os.chmod(os.path.join(node.data, "identity"), 0)
         done = node.shell(
             "setpriv",
             "--bounding-set=-dac_override,-dac_read_search",

@@ -376,7 +376,8 @@ static const struct cli_command core_commands[] = {
      .group = CLI_GROUP_RECOVER,
      .args = "[verify | salvage] FILE | fetch FILE NODE",
      .summary = "Write or verify a backup",
-     .details = "The running node writes a consistent backup to a new FILE. With verify, checks "
+     .details = "The running node writes a consistent backup to a new FILE, so its user must be "
+                "able to write there. With verify, checks "
                 "FILE and shows a summary, or where it is corrupt. With fetch, saves a backup of "
                 "another NODE on this host. With salvage, saves all of the local Raft log after a "
                 "permanent loss of quorum.",

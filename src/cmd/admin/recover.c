@@ -26,6 +26,7 @@
 #include "node/changes.h"
 #include "node/cli/cli.h"
 #include "node/cli/remote.h"
+#include "node/cli/service.h"
 #include "node/identity_file.h"
 #include "node/offline_recovery.h"
 #include "replication/store/archive.h"
@@ -101,6 +102,22 @@ static bool check_data_dir_owner(const struct cli *c, const char *data_dir)
 	return false;
 }
 
+static const char *how_to_stop(const struct cli *c)
+{
+	/* Stopping the node of a pod would end its container, and this command too. */
+	if (getenv("KUBERNETES_SERVICE_HOST") != NULL)
+		return "in a pod, follow \"Restoring a backup\" or \"Losing volumes\" in "
+		       "doc/operations/kubernetes-backups.md instead";
+	return service_is_addressed(c) ? "stop it first, with " SERVICE_STOP
+	                               : "stop it first, with `erlmcp stop`";
+}
+
+static void print_how_to_start(const struct cli *c)
+{
+	if (service_is_addressed(c))
+		(void)printf("To start it, run " SERVICE_START ".\n");
+}
+
 /* Lock the data directory so that no node can run in it. Returns the lock's file descriptor, or
  * prints an error and returns -1. */
 static int lock_data_dir(const struct cli *c, const char *data_dir)
@@ -110,14 +127,8 @@ static int lock_data_dir(const struct cli *c, const char *data_dir)
 	int fd;
 
 	if (lockfile_holder(data_dir, &holder) == ST_OK) {
-		/* Stopping the node of a pod would end its container, and this command too. */
-		(void)fprintf(
-		    stderr, "%s: a node is running in %s (process %ld): %s\n", c->program, data_dir,
-		    (long)holder,
-		    getenv("KUBERNETES_SERVICE_HOST") == NULL
-		        ? "stop it first, with `erlmcp stop`"
-		        : "in a pod, follow \"Restoring a backup\" or \"Losing volumes\" in "
-		          "doc/operations/kubernetes-backups.md instead");
+		(void)fprintf(stderr, "%s: a node is running in %s (process %ld): %s\n", c->program,
+		              data_dir, (long)holder, how_to_stop(c));
 		return -1;
 	}
 	if (!check_data_dir_owner(c, data_dir))
@@ -322,6 +333,7 @@ static int bootstrap_recovered(const struct cli *c, const struct recovery_info *
 	    "(on a survivor of the old cluster, run `cluster resolve` first).\n"
 	    "ERLMCP_QUORUM_SIZE is ignored until the cluster has that many voters again.\n",
 	    id.cluster_id, plan.parent_index, plan.parent_id, data_dir, old_log_dir);
+	print_how_to_start(c);
 	return CLI_OK;
 }
 
@@ -389,6 +401,15 @@ static bool map_file(const struct cli *c, const char *path, struct backup_file *
 	struct stat info;
 	void *map = MAP_FAILED;
 
+	/* A restore must run as the service's user, but root has usually copied the file. */
+	if (fd < 0 && errno == EACCES && service_is_addressed(c)) {
+		(void)fprintf(stderr,
+		              "%s: %s: Permission denied. Use a copy that the service's user can "
+		              "read: `sudo install -o " SERVICE_USER
+		              " -m 600 FILE /var/tmp/erlmcp.backup`\n",
+		              c->program, path);
+		return false;
+	}
 	if (fd >= 0 && fstat(fd, &info) == 0 && info.st_size > 0)
 		map = mmap(NULL, (size_t)info.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
 	if (map == MAP_FAILED)
@@ -539,6 +560,16 @@ static bool salvage_backup(const struct cli *c, int fd)
 	return st == ST_OK;
 }
 
+/* Return true if there is no file at path. Otherwise print an error. */
+static bool check_not_existing(const struct cli *c, const char *path)
+{
+	if (access(path, F_OK) != 0)
+		return true;
+	(void)fprintf(stderr, "%s: %s already exists and will not be overwritten\n", c->program,
+	              path);
+	return false;
+}
+
 /* Fetch a backup from a node, or salvage one if node is NULL. The file gets its name only once it
  * is verified and durable. */
 static int save_backup(const struct cli *c, const char *path, const char *node)
@@ -547,11 +578,8 @@ static int save_backup(const struct cli *c, const char *path, const char *node)
 	bool saved;
 	int fd;
 
-	if (access(path, F_OK) == 0) {
-		(void)fprintf(stderr, "%s: %s already exists and will not be overwritten\n",
-		              c->program, path);
+	if (!check_not_existing(c, path))
 		return CLI_FAILED;
-	}
 	(void)snprintf(temp, sizeof temp, "%s.part", path);
 	fd = open(temp, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (fd < 0) {
@@ -575,11 +603,29 @@ static int save_backup(const struct cli *c, const char *path, const char *node)
 	return saved ? CLI_OK : CLI_FAILED;
 }
 
+/* Have the local node write a backup to an absolute path. It may see other files there than this
+ * process does, so its success is not enough. Returns the exit code. */
+static int request_backup(struct cli *c, const char *path)
+{
+	int code;
+
+	if (!check_not_existing(c, path))
+		return CLI_FAILED;
+	code = cli_relay(c, "backup", &path, 1, BACKUP_TIMEOUT_MS);
+	if (code != CLI_OK || access(path, F_OK) == 0)
+		return code;
+	(void)fprintf(
+	    stderr,
+	    "%s: the backup is not in %s, because the node does not share that directory; "
+	    "choose a path in %s\n",
+	    c->program, path, c->config.values.data_dir);
+	return CLI_FAILED;
+}
+
 int backup_command(struct cli *c, int argc, char **argv)
 {
 	char path[PATH_MAX + 256];
 	char cwd[PATH_MAX];
-	const char *args[1] = {path};
 	int code;
 
 	if (argc == 2 && strcmp(argv[0], "verify") == 0)
@@ -610,7 +656,7 @@ int backup_command(struct cli *c, int argc, char **argv)
 		return report_failure(c, "the path is too long");
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
-		code = cli_relay(c, "backup", args, 1, BACKUP_TIMEOUT_MS);
+		code = request_backup(c, path);
 	config_close(&c->config);
 	return code;
 }
@@ -667,6 +713,7 @@ static int bootstrap_restored(const struct cli *c, const struct archive_header *
 	    "using `erlmcp-admin cluster join NODE` on this node.\n"
 	    "ERLMCP_QUORUM_SIZE is ignored until the cluster has that many voters again.\n",
 	    v->node_name, id.cluster_id);
+	print_how_to_start(c);
 	return CLI_OK;
 }
 
@@ -676,17 +723,23 @@ static bool check_data_dir_empty(const struct cli *c)
 {
 	static const char *const parts[] = {"raft", "identity"};
 	const char *data_dir = c->config.values.data_dir;
+	const char *fix = "Move the directory aside, or set ERLMCP_DATA_DIR to another one";
 	char path[CONFIG_PATH_MAX + 16];
 	struct stat info;
 
+	/* The service's user could not create the directory again. */
+	if (service_is_addressed(c))
+		fix =
+		    "Move everything but the backup out of it, and keep the directory itself. Also "
+		    "stop the other members and empty theirs, or they continue as the old cluster";
 	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
 		(void)snprintf(path, sizeof path, "%s/%s", data_dir, parts[i]);
 		if (stat(path, &info) != 0)
 			continue;
 		(void)fprintf(stderr,
 		              "%s: %s already exists: restore requires an empty data directory. "
-		              "Move the directory aside, or set ERLMCP_DATA_DIR to another one\n",
-		              c->program, path);
+		              "%s\n",
+		              c->program, path, fix);
 		return false;
 	}
 	return true;

@@ -11,6 +11,7 @@
 #include "node/cli/format.h"
 #include "node/cli/names.h"
 #include "node/cli/remote.h"
+#include "node/cli/service.h"
 #include "node/cli/status.h"
 
 enum { REQUEST_TIMEOUT_MS = 3000, RESPONSE_MAX = 1 << 20, DURATION_TEXT_MAX = 32 };
@@ -404,8 +405,10 @@ static json_t *query_all_nodes(struct cli *c)
 	if (json_get_bool(status, "http_port_busy"))
 		(void)fprintf(stderr,
 		              "%s: this node serves no MCP: its HTTP port was already in use when "
-		              "it started. Choose another with `erlmcp restart --port PORT`\n",
-		              c->program);
+		              "it started. Choose another with %s\n",
+		              c->program,
+		              service_is_addressed(c) ? "ERLMCP_HTTP_PORT, and run " SERVICE_RESTART
+		                                      : "`erlmcp restart --port PORT`");
 	json_array_foreach (json_object_get(status, "members"), i, m) {
 		const char *name = json_get_str(m, "name");
 

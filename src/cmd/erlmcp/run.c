@@ -25,6 +25,7 @@
 #include "node/cli/options.h"
 #include "node/cli/remote.h"
 #include "node/cli/serve_instance.h"
+#include "node/cli/service.h"
 #include "node/cli/start_settings.h"
 #include "node/cli/status.h"
 #include "node/feature/debugging/commands.h"
@@ -123,13 +124,53 @@ static int add_command_file(struct cli *c)
 	return code;
 }
 
-/* Parse the arguments of a command that starts a node. The caller owns *ret_servers, which is NULL
- * unless they contain a server's command. Returns the exit code. */
+static bool belongs_to_other_user(const char *path)
+{
+	struct stat info;
+
+	return stat(path, &info) == 0 && info.st_uid != geteuid();
+}
+
+/* A node that root runs replaces the files in its data directory with ones that only root can read.
+ * A node rewrites its identity at every start, so that file shows its user. The directory itself
+ * does not, as with a volume of a container that runs as root. Returns the exit code. */
+static int refuse_root_for_other_user(struct cli *c)
+{
+	const char *data_dir = c->config.values.data_dir;
+	char identity[CLI_PATH_MAX + 32];
+	int code = cli_load_config(c, CLI_LOAD_OFFLINE);
+
+	data_path(c, "identity", identity);
+	if (code == CLI_OK && service_is_addressed(c) && belongs_to_other_user(data_dir)) {
+		(void)fprintf(stderr,
+		              "erlmcp: cannot run the node as root, because its service could not "
+		              "read the files afterward. Use %s\n",
+		              strcmp(c->command, "restart") == 0 ? SERVICE_RESTART : SERVICE_START);
+		code = CLI_FAILED;
+	} else if (code == CLI_OK && belongs_to_other_user(identity)) {
+		(void)fprintf(stderr,
+		              "erlmcp: cannot run the node as root, because the data in %s belongs "
+		              "to another user, who could not read it afterward. Run the node as "
+		              "that user, or use chown if it runs as root from now on\n",
+		              data_dir);
+		code = CLI_FAILED;
+	}
+	config_close(&c->config);
+	return code;
+}
+
+/* Parse the arguments of a command that starts a node, and check that this user may do so. The
+ * caller owns *ret_servers, which is NULL unless they contain a server's command. Returns the exit
+ * code. */
 static int parse_arguments(struct cli *c, int argc, char **argv, json_t **ret_servers)
 {
-	const int code = upstream_command_parse(c, argc, argv, ret_servers);
+	int code = upstream_command_parse(c, argc, argv, ret_servers);
 
-	return *ret_servers == NULL ? code : add_command_file(c);
+	if (code == CLI_OK && geteuid() == 0)
+		code = refuse_root_for_other_user(c);
+	if (code == CLI_OK && *ret_servers != NULL)
+		code = add_command_file(c);
+	return code;
 }
 
 /* Save the command line for `erlmcp restart`, and the servers if not NULL. Holds the lock

@@ -12,6 +12,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <libgen.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +23,7 @@
 #include "lib/base/alloc.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/path_io.h"
+#include "lib/os/service_paths.h"
 #include "node/api/api.h"
 #include "node/api/functions.h"
 #include "node/api/host.h"
@@ -51,11 +53,12 @@ struct backup {
 	uint64_t written;                     /* bytes written to the file */
 	bool confirmed;                       /* a quorum confirmed the index */
 	bool is_export;
-	bool last_write;  /* the buffer ends with the manifest */
-	bool unthrottled; /* copy-on-write memory is high, so skip pauses */
-	int fd;           /* -1 if not open */
-	enum status st;   /* result of the worker's last write */
-	int error;        /* errno of that write */
+	bool last_write;      /* the buffer ends with the manifest */
+	bool unthrottled;     /* copy-on-write memory is high, so skip pauses */
+	int fd;               /* -1 if not open */
+	enum status st;       /* result of the worker's last write */
+	int error;            /* errno of that write */
+	const char *obstacle; /* why the file was not created, if that is no errno; static */
 	char outcome[BACKUP_TEXT_MAX];
 };
 
@@ -140,11 +143,27 @@ static void throttle_writeback(struct backup *b)
 	                      SYNC_FILE_RANGE_WAIT_BEFORE);
 }
 
+/* Check a path that the operator has chosen. A backup in the service's private /tmp would succeed,
+ * but nobody could find it, and systemd would delete it. */
+static enum status check_destination(struct backup *b)
+{
+	char copy[BACKUP_PATH_MAX];
+	char dir[PATH_MAX];
+
+	memcpy(copy, b->path, sizeof copy);
+	b->obstacle =
+	    service_paths_find_obstacle(realpath(dirname(copy), dir) == NULL ? b->path : dir);
+	if (b->obstacle != NULL)
+		return ST_REFUSED;
+	return access(b->path, F_OK) == 0 ? ST_EXISTS : ST_OK;
+}
+
 static void write_encoded_data(struct backup *b)
 {
-	if (b->fd < 0 && !b->is_export && access(b->path, F_OK) == 0) {
-		b->st = ST_EXISTS;
-		return;
+	if (b->fd < 0 && !b->is_export) {
+		b->st = check_destination(b);
+		if (b->st != ST_OK)
+			return;
 	}
 	/* Create the file here, because even open() can block on a busy disk. */
 	if (b->fd < 0)
@@ -181,9 +200,16 @@ static void write_done(void *arg)
 		              b->path);
 		return;
 	}
+	if (b->st != ST_OK && b->fd < 0) {
+		backup_finish(b, ST_IO,
+		              "%.300s cannot be created: %s. The node writes the file, so choose a "
+		              "directory of its user, such as %.100s",
+		              b->path, b->obstacle != NULL ? b->obstacle : strerror(b->error),
+		              b->host->config->data_dir);
+		return;
+	}
 	if (b->st != ST_OK) {
-		backup_finish(b, ST_IO, "%.300s cannot be %s: %s%s",
-		              b->fd < 0 ? b->temp_path : b->path, b->fd < 0 ? "created" : "written",
+		backup_finish(b, ST_IO, "%.300s cannot be written: %s%s", b->path,
 		              strerror(b->error),
 		              b->error == ENOSPC ? "; the partial file was removed" : "");
 		return;
@@ -405,7 +431,7 @@ const struct api_entry api_backup_functions[] = {
     {"erlmcp_backup", "create", 1, "File", .handler = api_backup, .is_audited = true,
      .doc = "Writes a consistent backup to a new file on this node without blocking requests. Returns {ok, Text}.",
      .details = "Restore the backup with `erlmcp-admin restore`.",
-     .example = "erlmcp_backup:create(\"/var/backups/erlmcp.backup\")."},
+     .example = "erlmcp_backup:create(\"/var/lib/erlmcp/monday.backup\")."},
     {"erlmcp_backup", "export", 0, "", .handler = api_export, .is_audited = true,
      .doc = "Writes a backup for read_export/1. Needs a quorum. Returns {ok, Text}.",
      .details = "Used by `erlmcp-admin backup fetch`.",

@@ -17,6 +17,7 @@
 #include "node/cli/hints.h"
 #include "node/cli/options.h"
 #include "node/cli/serve_instance.h"
+#include "node/cli/service.h"
 #include "node/cli/settings_file.h"
 #include "node/cli/start_settings.h"
 
@@ -211,17 +212,19 @@ bool cli_disk_is_responsive(const struct cli *c)
 static void report_not_running(const struct cli *c, const char *socket)
 {
 	const struct node_config *v = &c->config.values;
+	const char *advice =
+	    "start it with `erlmcp start` or `erlmcp foreground`, or select another "
+	    "with --dir or ERLMCP_DATA_DIR";
 	char identity[CONFIG_PATH_MAX + 16];
 	bool empty;
 
 	(void)snprintf(identity, sizeof identity, "%s/identity", v->data_dir);
 	empty = access(identity, F_OK) != 0;
-	(void)fprintf(
-	    stderr,
-	    "%s: node %s is not running%s (no response at %s): start it with `erlmcp start` or "
-	    "`erlmcp foreground`, or select another with --dir or ERLMCP_DATA_DIR%s\n",
-	    c->program, v->node_name, empty ? ", or has lost its data directory" : "", socket,
-	    empty ? ". If its process is still running, restart it" : "");
+	if (service_is_addressed(c))
+		advice = SERVICE_LOG " shows why; start it with " SERVICE_START;
+	(void)fprintf(stderr, "%s: node %s is not running%s (no response at %s): %s%s\n",
+	              c->program, v->node_name, empty ? ", or has lost its data directory" : "",
+	              socket, advice, empty ? ". If its process is still running, restart it" : "");
 }
 
 /* Print the cause of a failed control request to stderr, with a suggested fix. */
@@ -527,6 +530,9 @@ static int load_installed_settings(struct cli *c, const struct cli_command *cmd)
 	st = settings_file_load_installed(c->root, &cause);
 	if (st == ST_OK || st == ST_NOT_FOUND || !starts_node(cmd))
 		return CLI_OK;
+	if (service_is_addressed(c))
+		fix = "start the service with " SERVICE_START
+		      ", or name another node's directory with --dir";
 	(void)fprintf(stderr, "%s: cannot read %s/etc/" SETTINGS_FILE ": %s; %s\n", c->program,
 	              c->root, cause, st == ST_REFUSED ? UNTRUSTED_FILE_FIX : fix);
 	return CLI_CONFIG;

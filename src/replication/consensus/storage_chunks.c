@@ -489,6 +489,15 @@ static enum status scan_directory(struct chunk_files *f)
 	return st;
 }
 
+static const char *describe_errno(const char *operation)
+{
+	static _Thread_local char text[128];
+
+	(void)snprintf(text, sizeof text, "cannot %s the snapshot chunk directory: %s", operation,
+	               strerror(errno));
+	return text;
+}
+
 enum status chunk_files_open(struct uv_loop_s *loop, const char *dir, struct chunk_files **ret,
                              const char **errmsg)
 {
@@ -513,12 +522,14 @@ enum status chunk_files_open(struct uv_loop_s *loop, const char *dir, struct chu
 	f->disk.save_checkpoint = files_save_checkpoint;
 	f->disk.load_checkpoint = files_load_checkpoint;
 	f->disk.prune = files_prune;
-	*errmsg = "cannot create the snapshot chunk directory";
-	st = mkdir(dir, 0700) == 0 || errno == EEXIST ? ST_OK : ST_IO;
-	if (st == ST_OK) {
-		*errmsg = "cannot read the snapshot chunk directory";
-		st = scan_directory(f);
+	if (mkdir(dir, 0700) != 0 && errno != EEXIST) {
+		*errmsg = describe_errno("create");
+		files_free(f);
+		return ST_IO;
 	}
+	st = scan_directory(f);
+	if (st == ST_IO)
+		*errmsg = describe_errno("read");
 	if (st != ST_OK) {
 		files_free(f);
 		return st;

@@ -9,7 +9,8 @@ struct uv_loop_s;
 struct chunk_files;
 
 /* Open the snapshot chunk directory, creating it if needed, and index its files. On failure,
- * returns ST_IO or ST_NOMEM and sets *errmsg to a static string. */
+ * returns ST_IO or ST_NOMEM and sets *errmsg to a string that is valid until this thread's next
+ * call. */
 CHECKED enum status chunk_files_open(struct uv_loop_s *loop, const char *dir,
                                      struct chunk_files **ret, const char **errmsg);
 

@@ -1,6 +1,8 @@
 /* Doctor checks of the local host: configuration, cookie, permissions, disk and node state. */
 #include <errno.h>
 #include <fcntl.h>
+#include <fts.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,12 +13,16 @@
 
 #include "cmd/admin/doctor/internal.h"
 #include "config/weak_cookie.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
+#include "lib/base/printable.h"
 #include "lib/os/lockfile.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
+#include "node/cli/service.h"
 #include "node/config_check.h"
 #include "node/identity_file.h"
+#include "node/revision_check.h"
 #include "node/sandbox_options.h"
 #include "replication/cluster/alarm_kinds.h"
 #include "upstream/sandbox/probe.h"
@@ -36,6 +42,7 @@ enum {
 static bool report_file_errors(struct doctor *d)
 {
 	json_auto_t *problems = config_check_files(&d->cli->config.values, false);
+	const char *note = revision_check_note_on_files(problems, &d->cli->config.values);
 	const json_t *problem;
 	bool valid = true;
 	AUTO_BUF b = buf_with_limit(SIZE_MAX);
@@ -52,6 +59,8 @@ static bool report_file_errors(struct doctor *d)
 		    json_get_str(problem, "suggestion"), "%s",
 		    buf_text(&b) == NULL ? "out of memory" : buf_text(&b));
 	}
+	if (!valid && note != NULL)
+		doctor_report(d, DOCTOR_OK, NULL, "%s", note);
 	return valid;
 }
 
@@ -196,9 +205,70 @@ static void check_cookie_file(struct doctor *d)
 		              (unsigned)st.st_mode & 07777);
 }
 
+/* Return whether the node can read and write a file in its data directory. Root can access any
+ * file, and so judges for the directory's owner. */
+static bool node_can_use(const FTSENT *file, const struct stat *data_dir)
+{
+	const struct stat *info = file->fts_statp;
+	const mode_t needed = S_ISDIR(info->st_mode) ? S_IRWXO : S_IROTH | S_IWOTH;
+	mode_t granted = info->st_mode;
+
+	if (geteuid() != 0)
+		return access(file->fts_path, (int)needed) == 0 || errno != EACCES;
+	if (data_dir->st_uid == 0)
+		return true;
+	if (info->st_uid == data_dir->st_uid)
+		granted >>= 6;
+	else if (info->st_gid == data_dir->st_gid)
+		granted >>= 3;
+	return (granted & needed) == needed;
+}
+
+static void report_unusable_file(struct doctor *d, const char *path, const struct stat *data_dir)
+{
+	const struct passwd *user = getpwuid(geteuid() == 0 ? data_dir->st_uid : geteuid());
+	AUTO_BUF name = buf_with_limit(SIZE_MAX);
+	char *remedy =
+	    xasprintf("give the files to the node's user with `sudo chown -R %s %s/`, and "
+	              "let that user read and write them",
+	              user == NULL ? "USER" : user->pw_name, d->cli->config.values.data_dir);
+
+	printable_text(&name, path);
+	doctor_report(d, DOCTOR_FAILURE, remedy, "the node's user cannot read and write %s",
+	              buf_text(&name));
+	free(remedy);
+}
+
+/* Report the first of the node's own files that it cannot use, as after it has been run as root. */
+static void check_data_files(struct doctor *d)
+{
+	const char *dir = d->cli->config.values.data_dir;
+	char *parts[] = {xasprintf("%s/identity", dir), xasprintf("%s/lock", dir),
+	                 xasprintf("%s/raft", dir), NULL};
+	struct stat data_dir;
+	FTS *tree = NULL;
+	const FTSENT *file;
+
+	if (stat(dir, &data_dir) == 0)
+		tree = fts_open(parts, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+	while (tree != NULL && (file = fts_read(tree)) != NULL) {
+		const bool exists = file->fts_info == FTS_F || file->fts_info == FTS_D;
+
+		if (exists && !node_can_use(file, &data_dir)) {
+			report_unusable_file(d, file->fts_path, &data_dir);
+			break;
+		}
+	}
+	if (tree != NULL)
+		(void)fts_close(tree);
+	for (size_t i = 0; parts[i] != NULL; i++)
+		free(parts[i]);
+}
+
 void doctor_check_permissions(struct doctor *d)
 {
 	check_directory(d, "data", d->cli->config.values.data_dir);
+	check_data_files(d);
 	if (d->cli->config.values.log_dir[0] != '\0')
 		check_directory(d, "log", d->cli->config.values.log_dir);
 	check_cookie_file(d);
@@ -345,6 +415,11 @@ static void report_unresponsive(struct doctor *d, long pid)
 	else if (state == 'D')
 		doctor_report(d, DOCTOR_FAILURE, DOCTOR_DISK_STALL_REMEDY,
 		              "%s (process %ld) is blocked on disk I/O", node, pid);
+	else if (service_is_addressed(d->cli))
+		doctor_report(d, DOCTOR_FAILURE,
+		              "read " SERVICE_LOG "; run " SERVICE_RESTART
+		              " if the problem persists",
+		              "%s (process %ld) is not responding", node, pid);
 	else
 		doctor_report(d, DOCTOR_FAILURE,
 		              "check the node's log; run `erlmcp restart` if the problem persists",
@@ -375,6 +450,10 @@ void doctor_check_node(struct doctor *d)
 		              json_get_str(d->status, "why"));
 	} else if (lockfile_holder(v->data_dir, &pid) == ST_OK) {
 		report_unresponsive(d, (long)pid);
+	} else if (service_is_addressed(d->cli)) {
+		doctor_report(d, DOCTOR_WARNING,
+		              SERVICE_LOG " shows why it stopped; start it with " SERVICE_START,
+		              "no node uses the data directory %s", v->data_dir);
 	} else {
 		doctor_report(d, DOCTOR_WARNING,
 		              "start the node with `erlmcp start` or `docker start`; `erlmcp-admin "
@@ -606,7 +685,7 @@ static void report_client_limits(struct doctor *d, const json_t *config)
 		              json_get_str(warning, "problem"));
 }
 
-static void report_missing_paths(struct doctor *d)
+static void report_unusable_grants(struct doctor *d)
 {
 	const struct control_request request = {d->cli->config.values.data_dir, "missing-paths",
 	                                        NULL, 0, PROBE_TIMEOUT_MS};
@@ -620,7 +699,8 @@ static void report_missing_paths(struct doctor *d)
 	warnings = json_parse(buf_view(&result.out));
 	json_object_foreach (warnings, upstream, warning)
 		doctor_report(d, DOCTOR_WARNING,
-		              "create or mount it on this host; files that a server writes need "
+		              "grant a path that the node's user can use on this host, such as a "
+		              "directory of its own in /srv; files that a server writes need "
 		              "storage that all hosts share",
 		              "upstream %s: %s", upstream, json_string_value(warning));
 }
@@ -632,7 +712,7 @@ void doctor_check_upstreams(struct doctor *d)
 	size_t i;
 
 	report_client_limits(d, json_object_get(status, "upstream_config"));
-	report_missing_paths(d);
+	report_unusable_grants(d);
 	json_array_foreach (json_object_get(status, "upstreams"), i, upstream) {
 		if (json_get_str(upstream, "oauth_error")[0] != '\0')
 			doctor_report(d, DOCTOR_WARNING, json_get_str(upstream, "oauth_error"),

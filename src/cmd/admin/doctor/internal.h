@@ -78,7 +78,7 @@ void doctor_check_limits(struct doctor *d);
 /* Test the sandbox of upstream processes by attacking it from the inside. Adds the results to
  * d->findings. */
 void doctor_check_sandbox(struct doctor *d);
-/* Report each upstream for which the running node cannot connect accounts, obtain tokens or find a
+/* Report each upstream for which the running node cannot connect accounts, obtain tokens or use a
  * granted path. */
 void doctor_check_upstreams(struct doctor *d);
 

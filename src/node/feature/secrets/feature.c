@@ -1,5 +1,6 @@
 /* The key file and personal secrets (doc/guides/secrets-key.md, doc/reference/sign-in.md). */
 #include <errno.h>
+#include <grp.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +11,7 @@
 #include "lib/base/text.h"
 #include "lib/os/atomic_file.h"
 #include "node/cli/cli.h"
+#include "node/cli/service.h"
 #include "node/feature/list.h"
 #include "node/feature/problems.h"
 #include "node/feature/secrets/key_file.h"
@@ -97,6 +99,19 @@ static const char *add_key(const char *path, const struct stat *old, struct buf 
 	return NULL;
 }
 
+/* Let the service read a key file that root has created among its settings. Returns NULL, or the
+ * cause of the failure. */
+static const char *share_with_service(const char *path)
+{
+	const struct group *service = getgrnam(SERVICE_USER);
+
+	if (geteuid() != 0 || service == NULL || !is_inside(path, SERVICE_SETTINGS_DIR))
+		return NULL;
+	if (chown(path, 0, service->gr_gid) != 0 || chmod(path, 0640) != 0)
+		return strerror(errno);
+	return NULL;
+}
+
 static int key_command(struct cli *c, int argc, char **argv)
 {
 	const bool rotate = strcmp(argv[0], "rotate") == 0;
@@ -112,6 +127,8 @@ static int key_command(struct cli *c, int argc, char **argv)
 		cause = "it exists; use `secrets-key rotate` to add a key";
 	else if (!rotate || key_file_read(path, &text, &keyring, &cause) == ST_OK)
 		cause = add_key(path, rotate ? &old : NULL, &text, &keyring);
+	if (cause == NULL && !rotate)
+		cause = share_with_service(path);
 	if (cause != NULL)
 		(void)fprintf(stderr, "%s: cannot %s %s: %s\n", c->program, argv[0], argv[1],
 		              cause);
