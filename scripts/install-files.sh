@@ -79,7 +79,10 @@ install_node() {
 	[ -e /etc/erlmcp/log ] || ln -s /var/log/erlmcp /etc/erlmcp/log
 	[ -e $DROP_IN ] || install -D -m 644 "$scripts/lib/erlmcp-mcp-servers.conf" $DROP_IN
 	systemctl daemon-reload
-	(cd / && runuser -u erlmcp -- "$scripts/../bin/erlmcp" validate) || fail "correct these errors before you start or restart the node"
+	report=$(cd / && runuser -u erlmcp -- "$scripts/../bin/erlmcp" validate 2>&1) ||
+		fail "correct these errors before you start or restart the node:$(printf '\n%s' "$report")"
+	# After the first day, warnings would be about servers and rules that `apply` may have replaced.
+	[ -e /var/lib/erlmcp/identity ] || grep -qx ERLMCP_JOIN=voter "$host/erlmcp.env" || echo "$report"
 }
 
 case $* in

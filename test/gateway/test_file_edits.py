@@ -274,7 +274,7 @@ def test_grace_period():
         (node,) = lab.serve("a").nodes
         pathlib.Path(lab.file).write_text('{"mcpServers": {}}')
         wait_until(
-            lambda: node.log.grep("servers file is not in force.*erlmcp-admin diff"),
+            lambda: node.log.grep("servers file is not in force.*erlmcp-admin show --servers"),
             60,
             "the edit is logged",
         )

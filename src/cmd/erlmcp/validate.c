@@ -64,6 +64,14 @@ static void format_ignored_settings(const struct config *config, struct buf *b)
 	}
 }
 
+static void format_note_on_files(const struct config *config, const json_t *problems, struct buf *b)
+{
+	const char *note = revision_check_note_on_files(problems, &config->values);
+
+	if (note != NULL)
+		buf_printf(b, "note: %s\n", note);
+}
+
 /* Runs in a child process, which has its own copy of the configuration. */
 static void write_problems(void *arg, int fd)
 {
@@ -78,6 +86,7 @@ static void write_problems(void *arg, int fd)
 		return;
 	(void)revision_check_node(problems, &config->values, false);
 	format_problems(problems, &text);
+	format_note_on_files(config, problems, &text);
 	(void)dprintf(fd, "%s", buf_text(&text));
 }
 
@@ -183,6 +192,7 @@ int run_validate(struct cli *c, int argc, char **argv)
 	} else {
 		format_ignored_settings(&c->config, &b);
 		format_problems(problems, &b);
+		format_note_on_files(&c->config, problems, &b);
 		format_verdict(problems, &b);
 		if (revision > 0)
 			buf_printf(&b, "This includes revision %" PRIu64 ", which is in force.\n",

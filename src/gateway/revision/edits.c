@@ -252,6 +252,29 @@ static const char *describe_deviation(const struct file_contents *file, const ch
 	return "is older than the revision in force";
 }
 
+/* A file may lack later revisions, so applying it could give withdrawn access back. That cannot
+ * happen while no rules are in force. */
+static void describe_problem(const struct file_edits *edits, enum revision_part part,
+                             const struct file_contents *file, const char *problem,
+                             char ret[ALARM_TEXT_MAX])
+{
+	const char *name = agreement_part_name(part);
+
+	if (part == REVISION_RULES && !access_has_rules(edits->gw))
+		(void)snprintf(ret, ALARM_TEXT_MAX,
+		               "the rules file is not in force: %.200s. Run `erlmcp-admin apply "
+		               "--rules %.512s`",
+		               problem, file->path);
+	else
+		(void)snprintf(
+		    ret, ALARM_TEXT_MAX,
+		    "the %s file is not in force: %.200s. Do not apply it, because it may "
+		    "be outdated. Repeat any edit in the output of `erlmcp-admin show --%s`, "
+		    "and apply that. Then replace %.200s with the output of "
+		    "`erlmcp-admin show --no-base --%s`",
+		    name, problem, name, file->path, name);
+}
+
 static void report_file(struct file_edits *edits, enum revision_part part,
                         const struct file_contents *file, struct buf *status, struct buf *alarm)
 {
@@ -269,10 +292,7 @@ static void report_file(struct file_edits *edits, enum revision_part part,
 		last->logged = false;
 		return;
 	}
-	(void)snprintf(text, sizeof text,
-	               "the %s file is not in force: %.200s. Run `erlmcp-admin diff` on this node, "
-	               "then `erlmcp-admin apply --%s %.512s` or undo the edit",
-	               name, problem, name, file->path);
+	describe_problem(edits, part, file, problem, text);
 	if (!last->logged)
 		frontend_log_forms(edits->gw->frontend, LOG_WARNING, text,
 		                   "an edited servers or rules file is not in force");
