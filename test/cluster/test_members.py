@@ -8,6 +8,7 @@ import json
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -373,6 +374,34 @@ def test_cancel():
         c.start_newcomers(new)
         c.expect_success(1, "join", new.name)
         c.wait_roles([1, 2, 3, 4])
+
+
+@pytest.mark.parametrize("command", ["join", "replace"])
+def test_local_node_dies_during_change(command):
+    """the command fails, even if the change would have stopped that node in the end"""
+    with ThreadPoolExecutor() as pool, Members(newcomers=1) as c:
+        new = c.newcomers[0]
+        c.start_newcomers(new)
+        leader = c.leader(among=c.initial_members)
+        local = next(node for node in c.initial_members if node is not leader)
+        names = [new.name] if command == "join" else [local.name, new.name]
+
+        def start_blocked_change():
+            c.wait_sees(leader, new)
+            new.pause()
+            started = c.cluster_command(local, command, *names, "--no-wait")[0] == 0
+            if not started:
+                new.cont()
+            return started
+
+        wait_until(start_blocked_change, WAIT_TIMEOUT_S, "the change starts")
+        mark = local.log.mark()
+        waiting = pool.submit(c.retry_command, local, command, *names)
+        wait_until(lambda: local.log.grep(command, mark), WAIT_TIMEOUT_S, "it is repeated")
+        local.kill9()
+        code, output = waiting.result()
+        assert code == 2, output
+        assert "may be incomplete" in output
 
 
 def test_manual_bootstrap(cluster):

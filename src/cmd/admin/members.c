@@ -4,26 +4,31 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "erlang/term/term.h"
+#include "lib/base/arena.h"
 #include "lib/base/json.h"
 #include "lib/base/json_text.h"
 #include "lib/os/clock.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
+#include "node/cli/remote.h"
 
 enum {
 	COMMAND_TIMEOUT_MS = 15000, /* the node itself waits up to 10 s for the leader */
 	CHANGE_TIMEOUT_S = 120,     /* long enough for a new member to catch up */
 	POLL_MS = 200,              /* interval between progress checks */
 	GRACE_POLLS = 5,            /* the change may not have reached the local node yet */
-	REASON_MAX = 65536,         /* a rejection, including its quorum calculation */
-	ARGS_MAX = 18,              /* a command and the maximum number of nodes */
+	UNSEEN_POLLS_MAX = 25,      /* by then, it has been lost or canceled */
+	STATUS_TIMEOUT_MS = 5000,
+	REASON_MAX = 65536, /* a rejection, including its quorum calculation */
+	ARGS_MAX = 18,      /* a command and the maximum number of nodes */
 };
 
 /* Return a new reference to the local node's status, or NULL if it does not respond. */
 static json_t *fetch_status(struct cli *c)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
-	                                        0, 5000};
+	                                        0, STATUS_TIMEOUT_MS};
 	AUTO_CONTROL_RESULT response = {0};
 
 	if (control_call(&request, &response) != ST_OK)
@@ -31,54 +36,118 @@ static json_t *fetch_status(struct cli *c)
 	return json_parse(buf_view(&response.out));
 }
 
-/* Return whether the status shows the result of `join NODE [standby]` or `replace OLD NODE`. Such a
- * change also ends if it is canceled, or if its new node disappears. Other commands count as done.
- */
+static const json_t *find_node(const json_t *status, const char *name)
+{
+	return json_find(json_object_get(status, "members"), "name", name);
+}
+
+/* Return the node that a command names first. Only `leave` can omit it, for the local node. */
+static const char *subject_of(const json_t *status, const char *const *args, size_t n)
+{
+	return n > 1 ? args[1] : json_get_str(status, "node");
+}
+
+static bool removes_subject(const char *command)
+{
+	return strcmp(command, "leave") == 0 || strcmp(command, "replace") == 0;
+}
+
+/* Return whether the status shows the result of a command. A change also ends if it is canceled, or
+ * if its new node disappears. */
 static bool has_taken_effect(const json_t *status, const char *const *args, size_t n)
 {
-	const json_t *members = json_object_get(status, "members");
-	const json_t *first = n > 1 ? json_find(members, "name", args[1]) : NULL;
+	const json_t *subject = find_node(status, subject_of(status, args, n));
+	const bool is_member = json_get_bool(subject, "member");
+	const bool is_voter = json_get_bool(subject, "voter");
 
-	if (strcmp(args[0], "join") == 0)
-		return json_get_bool(first, n > 2 ? "member" : "voter");
-	if (strcmp(args[0], "replace") == 0)
-		return !json_get_bool(first, "member");
-	return true;
+	if (removes_subject(args[0]))
+		return !is_member;
+	if (strcmp(args[0], "demote") == 0)
+		return is_member && !is_voter;
+	if (strcmp(args[0], "join") == 0 && n > 2) /* as a standby */
+		return is_member;
+	return is_voter;
 }
 
-static int report_end(const json_t *status, const char *const *args, size_t n)
+/* Return whether another member, of those in the status, no longer lists the local node. */
+static bool is_removal_confirmed(const struct cli *c, const json_t *status)
 {
-	if (!has_taken_effect(status, args, n)) {
-		(void)fprintf(
-		    stderr, "erlmcp-admin: the membership change has ended before it was complete: "
-		            "check that the new node is running, and repeat the command\n");
-		return CLI_FAILED;
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
+	const struct term *format = term_atom(&arena, "json");
+	const json_t *m;
+	size_t i;
+
+	json_array_foreach (json_object_get(status, "members"), i, m) {
+		const struct remote_call call = {.node = json_get_str(m, "name"),
+		                                 .module = "erlmcp_split_brain_detector",
+		                                 .function = "explain",
+		                                 .args = &format,
+		                                 .n_args = 1,
+		                                 .timeout_ms = STATUS_TIMEOUT_MS};
+		AUTO_BUF reply = buf_with_limit(SIZE_MAX);
+		json_auto_t *view = NULL;
+
+		if (json_get_bool(m, "self") || !json_get_bool(m, "member"))
+			continue;
+		if (remote_call_once(c, &call, &reply) == ST_OK)
+			view = json_parse(buf_view(&reply));
+		if (find_node(view, call.node) != NULL &&
+		    find_node(view, json_get_str(status, "node")) == NULL)
+			return true;
 	}
-	(void)printf("done\n");
-	return CLI_OK;
+	return false;
 }
 
-/* Wait for the membership change to complete, printing a line for each step. */
-static int wait_for_change(struct cli *c, const char *const *args, size_t n)
+/* A node stops when it is removed, but it can also have crashed before that. status is its last
+ * one, or NULL. */
+static int report_silence(const struct cli *c, const json_t *status, const char *const *args,
+                          size_t n)
+{
+	const bool is_local =
+	    strcmp(subject_of(status, args, n), json_get_str(status, "node")) == 0;
+
+	if (removes_subject(args[0]) && is_local && is_removal_confirmed(c, status)) {
+		(void)printf("the local node has been removed, and has stopped\n");
+		return CLI_OK;
+	}
+	(void)fprintf(
+	    stderr, "erlmcp-admin: the local node stopped responding, so the membership change may "
+	            "be incomplete: run `cluster status` on another member\n");
+	return CLI_DOWN;
+}
+
+/* Wait for the membership change to complete, printing a line for each step. *status is the local
+ * node's latest, which this replaces. */
+static int wait_for_change(struct cli *c, const char *const *args, size_t n, json_t **status)
 {
 	char last[1024] = "";
-	int idle = 0;
 
 	for (int polls = 0; polls < CHANGE_TIMEOUT_S * 1000 / POLL_MS; polls++) {
-		json_auto_t *status = fetch_status(c);
-		const char *current = json_get_str(status, "change");
+		json_t *fetched = fetch_status(c);
+		const char *current = json_get_str(fetched, "change");
+		const bool was_seen = last[0] != '\0';
 
-		if (status == NULL) {
-			(void)printf("the local node has stopped and is no longer responding\n");
-			return CLI_OK;
-		}
+		if (fetched == NULL)
+			return report_silence(c, *status, args, n);
+		json_decref(*status);
+		*status = fetched;
 		if (current[0] != '\0' && strcmp(current, last) != 0) {
 			(void)printf("%s\n", current);
 			(void)fflush(stdout);
 			(void)snprintf(last, sizeof last, "%s", current);
 		}
-		if (current[0] == '\0' && (last[0] != '\0' || idle++ == GRACE_POLLS))
-			return report_end(status, args, n);
+		if (current[0] == '\0' && (was_seen || polls >= GRACE_POLLS) &&
+		    has_taken_effect(*status, args, n)) {
+			(void)printf("done\n");
+			return CLI_OK;
+		}
+		if (current[0] == '\0' && (was_seen || polls >= UNSEEN_POLLS_MAX)) {
+			(void)fprintf(stderr,
+			              "erlmcp-admin: the membership change has ended before it was "
+			              "complete: check that its nodes are running, and repeat the "
+			              "command\n");
+			return CLI_FAILED;
+		}
 		sleep_ms(POLL_MS);
 	}
 	(void)fprintf(stderr,
@@ -154,7 +223,9 @@ static int submit_command(struct cli *c, const char *const *args, size_t n)
 int members_command(struct cli *c, int argc, char **argv)
 {
 	const char *args[ARGS_MAX];
+	json_auto_t *status = NULL;
 	size_t n = 0;
+	bool waits;
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
 	args[n++] = to_api_name(argv[0]);
@@ -168,11 +239,14 @@ int members_command(struct cli *c, int argc, char **argv)
 	}
 	if (cli_has_flag(argc, argv, "--standby") && n < ARGS_MAX)
 		args[n++] = "standby";
+	waits = !completes_immediately(args[0]) && !cli_has_flag(argc, argv, "--no-wait");
+	/* A node that leaves can stop before it is asked again. */
+	if (code == CLI_OK && waits)
+		status = fetch_status(c);
 	if (code == CLI_OK)
 		code = submit_command(c, args, n);
-	if (code == CLI_OK && !completes_immediately(args[0]) &&
-	    !cli_has_flag(argc, argv, "--no-wait"))
-		code = wait_for_change(c, args, n);
+	if (code == CLI_OK && waits)
+		code = wait_for_change(c, args, n, &status);
 	config_close(&c->config);
 	return code;
 }
