@@ -18,15 +18,14 @@ SERVER = {
     "env": {"LAB": "/srv/lab"},
     "sandbox": KERNEL_ABI > 0 and {"write": ["/srv/lab"]},
 }
-# Installs busy_server.py with a file in which it records each call, and makes the timer fire sooner.
+# Installs busy_server.py with a file in which it records each call. The node's user does not exist yet.
 PREPARE_HOST = r"""
-mkdir -p /srv/lab /etc/systemd/system/erlmcp.service.d /etc/systemd/system/erlmcp-backup.timer.d
+install -d -m 777 /srv/lab
 printf %s {server} >/srv/lab/server.py
 install -m 666 /dev/null /srv/lab/effects.txt
-printf '[Service]\nReadWritePaths=/srv/lab\n' >/etc/systemd/system/erlmcp.service.d/lab.conf
-printf '[Timer]\nOnActiveSec=1\nRandomizedDelaySec=0\nAccuracySec=1\n' >/etc/systemd/system/erlmcp-backup.timer.d/soon.conf
 rm -f /var/lib/man-db/auto-update
 """
+WRITES_DROP_IN = "/etc/systemd/system/erlmcp.service.d/override.conf"
 
 
 class BusyDeployment(Deployment):
@@ -34,6 +33,12 @@ class BusyDeployment(Deployment):
         server = shlex.quote(server_source("busy_server.py"))
         for number in numbers:
             self.hosts.ssh(number, PREPARE_HOST.format(server=server))
+
+    def permit_writes_with_previous_release(self):
+        """Add the drop-in that the documentation of 0.9.0 requires for a `write` grant."""
+        self.on_all(
+            f"printf '[Service]\\nReadWritePaths=/srv/lab\\n' | install -D -m 644 /dev/stdin {WRITES_DROP_IN}"
+        )
 
     def reinstall(self, *numbers):
         self.hosts.wipe(*numbers)

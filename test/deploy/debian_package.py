@@ -7,6 +7,7 @@ import subprocess
 import sys
 import tempfile
 
+from host import previous_tree
 from lab import TOP
 
 STEP_MAX_S = 400
@@ -43,6 +44,18 @@ def package(directory):
         timeout=STEP_MAX_S,
     )
     return glob.glob(os.path.join(directory, "erlmcp_*.deb"))[0]
+
+
+def previous_package(directory):
+    tree = previous_tree(installable=True)
+    subprocess.run(
+        [tree / "tools/release/package.sh", tree / "build", directory],
+        cwd=tree,
+        check=True,
+        capture_output=True,
+        timeout=STEP_MAX_S,
+    )
+    return next(pathlib.Path(directory).glob("erlmcp_*.deb"))
 
 
 def relocatable_archive(directory, **options):

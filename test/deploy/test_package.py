@@ -10,8 +10,7 @@ import tempfile
 
 import pytest
 
-from debian_package import STEP_MAX_S, overlay_skip_reason, package
-from host import previous_tree
+from debian_package import STEP_MAX_S, overlay_skip_reason, package, previous_package
 from lab import THOROUGH, TOP
 
 # Runs standard input as a script in a copy of / whose changes are kept in memory.
@@ -105,6 +104,7 @@ echo '[{{erlmcp, [{{log_files, 7}}]}}].' >/etc/erlmcp/sys.config
 node
 erlmcp-admin key create --user alice >/dev/null
 mv erlmcp.deb erlmcp_VERSION_test.deb
+sudo() {{ runuser "$1" "$2" -- "${{@:3}}"; }} # the host may not have it
 check() {{
 {check}
 }}
@@ -123,18 +123,10 @@ erlmcp stop
 
 def check_upgrade():
     """The unpacked package validates the installed release's settings, and replaces it without a prompt."""
-    tree = previous_tree(installable=True)
-    script = tree / "tools/release/package.sh"
     with open(os.path.join(TOP, "doc", "operations", "upgrading.md"), encoding="utf-8") as file:
         check = re.search(r"```sh\n(.*?)```", file.read(), re.S)[1]
     with tempfile.TemporaryDirectory(prefix="erlmcp-deb-") as directory:
-        previous = subprocess.run(
-            [script, tree / "build", f"{directory}/previous"],
-            check=True,
-            capture_output=True,
-            text=True,
-            timeout=STEP_MAX_S,
-        ).stdout.strip()
+        previous = previous_package(f"{directory}/previous")
         code, text = in_copy(
             package(os.path.join(directory, "out")), UPGRADE.format(check=check), previous
         )

@@ -106,17 +106,13 @@ property() { systemctl show erlmcp -p "$1" --value; }
 restarts() { [ "$(property NRestarts)" -ge "$1" ]; }
 report() { echo "$1: $(property ActiveState) $(property ExecMainStatus)"; }
 """
-# The watchdog timeout is shortened to speed up the test. Everything else is as installed.
 LIFECYCLE_SCRIPT = (
     SHELL_HELPERS
     + r"""
-mkdir -p /etc/systemd/system/erlmcp.service.d
-printf '[Service]\nWatchdogSec=5\n' >/etc/systemd/system/erlmcp.service.d/short.conf
 cat >>/etc/erlmcp/erlmcp.env <<END
 ERLMCP_NODE_NAME=erlmcp@127.0.0.1
 ERLANG_COOKIE="a secret with spaces"
 END
-systemctl daemon-reload
 
 systemctl start erlmcp
 report started
@@ -128,7 +124,8 @@ process=$(property MainPID)
 grep -E 'CapBnd|NoNewPrivs|^Seccomp:' "/proc/$process/status" | tr -s '\t\n' ' '
 echo
 cd "/proc/$process/root" # files as the node sees them
-bash -c 'echo >etc/erlmcp/written' 2>&1 || true
+mkdir /var/backups/created-later
+for dir in etc/erlmcp opt/erlmcp/bin var/backups/created-later; do bash -c "echo >$dir/written" 2>&1 || true; done
 echo >var/lib/erlmcp/written
 echo >var/log/erlmcp/written
 cd /
@@ -157,7 +154,7 @@ sleep 2
 report misconfigured
 
 sed -i /never/d /etc/erlmcp/erlmcp.env
-cp /scenario/erlmcp-mcp-servers.conf /etc/systemd/system/erlmcp.service.d
+install -D -t /etc/systemd/system/erlmcp.service.d /scenario/erlmcp-mcp-servers.conf
 cat >/etc/erlmcp/servers.json <<'END'
 {"mcpServers": {"probe": {"command": "sh", "args": ["-c",
   "cat /etc/erlmcp/erlmcp.env /var/lib/erlmcp/written; kill -URG $PPID; touch ~/file && echo at $HOME >&2; sleep 600"]}}}
@@ -252,6 +249,12 @@ touch $backups/{2001,2998,2999}0101T000000Z-"${first##*-}" $backups/20000101T000
 systemctl start erlmcp-backup
 test "$(ls -A $backups | cut -c 1-4 | xargs)" = "2000 $(date -u +%Y) 2999"
 
+echo "a backup in the unit's private /var/tmp would be lost"
+echo BACKUP_DIRECTORY=/var/tmp/ >>/etc/erlmcp/erlmcp.env
+systemctl start erlmcp-backup && false
+await "journalctl -q -u erlmcp-backup | grep 'would be deleted'"
+sed -i /BACKUP_DIRECTORY/d /etc/erlmcp/erlmcp.env
+
 echo "the timer's backup restores"
 systemctl stop erlmcp
 rm -r /var/lib/erlmcp/*
@@ -287,6 +290,8 @@ EXPECTED = (
     "{ok",
     "CapBnd: 0000000000000000 NoNewPrivs: 1 Seccomp: 2",
     "etc/erlmcp/written: Read-only file system",
+    "opt/erlmcp/bin/written: Read-only file system",
+    "var/backups/created-later/written: Read-only file system",
     "after the watchdog: 1",
     "after a kill: 1",
     "erlmcp stop: inactive 0",

@@ -7,7 +7,6 @@ they print. Meanwhile, official clients keep calling one URL.
 import collections
 import contextlib
 import json
-import pathlib
 import re
 import shlex
 import shutil
@@ -16,10 +15,11 @@ import pytest
 
 import guides
 import outputs
-from busy_deployment import SERVER, STATES, BusyDeployment
+from busy_deployment import SERVER, STATES
 from certificates import Authority
 from debian_package import STEP_MAX_S, package
-from lab import build_directory, wait_until
+from init_deployment import InitDeployment, steps_in
+from lab import wait_until
 from official_clients import OfficialClients
 from playbook import URL, skip_reason
 from systemd_hosts import SystemdHosts
@@ -55,35 +55,18 @@ SERVERS = {
 }
 
 
-class Team(BusyDeployment):
+class Team(InitDeployment):
     def __init__(self, hosts, deb):
         super().__init__(hosts, deb)
-        self.deb, self.team = deb, self.directory / "team"
         self.effects, self.excused, self.clients = collections.Counter(), set(), None
         self.known_hosts = (self.directory / "hosts").read_text()
-        ssh_config = self.directory / "ssh_config"
-        ssh_config.write_text(ssh_config.read_text() + "Host node?\nHostname %h.example.com\n")
 
-    def shell(self, script, check=True):
-        """Run commands on the operator's machine, and return their output."""
-        programs = pathlib.Path(build_directory(), "src/cmd").absolute()
-        result = self.hosts.run(
-            *("env", "USER=alice", f"PATH={programs}:/usr/bin:/usr/sbin"),
-            *("bash", "-e", "-o", "pipefail", "-c", "exec 2>&1\n" + script),
-            check=check,
-        )
-        print(f"$ {script}\n{result.stdout}")
-        return result.stdout
-
-    def install_packages(self, *numbers):
-        self.prepare(*numbers)
+    def prepare(self, *numbers):
+        super().prepare(*numbers)
         for number in numbers:
-            self.shell(f"ssh node{number} 'cat >/tmp/erlmcp.deb' <{self.deb}")
             self.hosts.ssh(
                 number,
-                f"mkdir /srv/tickets; printf %s {shlex.quote(TOKEN_SERVER)} >/srv/tickets/server.py\n"
-                "apt-get update\n"
-                "apt-get install --yes --no-install-recommends haproxy /tmp/erlmcp.deb </dev/null",
+                f"mkdir /srv/tickets; printf %s {shlex.quote(TOKEN_SERVER)} >/srv/tickets/server.py",
             )
 
     def point_name_at(self, number):
@@ -100,23 +83,7 @@ class Team(BusyDeployment):
             str(self.directory), "/srv"
         )
         assert outputs.difference(shown, as_in_guide) is None
-        return re.findall(r"^  ((?:tar|ssh) .*(?:\n    .*)*)", printed, re.MULTILINE)
-
-    def follow(self, steps):
-        # Without the test, `bash -e` would ignore a failure before &&.
-        return [self.shell(f"{step}\ntest $? = 0") for step in steps]
-
-    def status(self, number):
-        return json.loads(self.hosts.ssh(number, "erlmcp-admin status --json", check=False) or "{}")
-
-    def wait_healthy(self):
-        def is_healthy(number):
-            status = self.status(number)
-            has_all = status.get("quorum", {}).get("configured") == len(self.hosts.machines)
-            return has_all and status["serving"] and not status["alarms"]
-
-        for number in self.hosts.machines:
-            wait_until(lambda n=number: is_healthy(n), STEP_MAX_S, f"node{number} has no alarm")
+        return steps_in(printed)
 
     @contextlib.contextmanager
     def outage(self):
@@ -132,20 +99,6 @@ class Team(BusyDeployment):
             "all clients are served again",
         )
         self.excused |= {call["tag"] for call in self.clients.calls(start)}
-
-    def curl(self, path, *options):
-        return self.shell(
-            shlex.join(["curl", "-sS", "-m", "60", "--cacert", "ca.pem", URL + path, *options])
-        )
-
-    def save_token(self):
-        browser = "-b", "jar", "-c", "jar", "-H", f"Origin: {URL}"
-        for path, form in (
-            ("/sign-in", f"key={self.alice}"),
-            ("/account", "action=save_secret&target=tickets&secret=my-token"),
-        ):
-            csrf = re.search(r'name="csrf" value="([^"]*)', self.curl(path, *browser))[1]
-            self.curl(path, *browser, "--fail", "-d", f"csrf={csrf}&{form}")
 
     def check_nothing_lost(self):
         wait_until(
@@ -170,7 +123,7 @@ class Team(BusyDeployment):
         self.hosts.ssh(1, "echo >>/etc/haproxy/ca.pem")
         assert self.shell(steps[0], check=False).count("changed on this host") == 2
         wait_until(lambda: "ready: ok" in self.curl("/readyz"), STEP_MAX_S, "the URL works")
-        self.save_token()
+        self.save_token(self.alice, "tickets", "my-token")
 
     def grow(self):
         self.install_packages(2, 3)

@@ -98,6 +98,17 @@ def enter_namespace(path):
 
 
 @contextlib.contextmanager
+def in_namespace(path):
+    """Move this thread, and the threads and processes it starts, to a network namespace."""
+    with open("/proc/thread-self/ns/net", "rb") as home:
+        enter_namespace(path)
+        try:
+            yield
+        finally:
+            enter_namespace(f"/proc/self/fd/{home.fileno()}")
+
+
+@contextlib.contextmanager
 def private_loopback():
     """Move this thread, and the threads and processes it starts, to a new namespace with only loopback."""
     with open("/proc/thread-self/ns/net", "rb") as home:
@@ -261,12 +272,8 @@ class Fabric:
     @contextlib.contextmanager
     def as_observer(self):
         """Move this thread, and the processes it starts, to the observer's namespace."""
-        with open("/proc/thread-self/ns/net", "rb") as home:
-            enter_namespace(os.path.join("/run/netns", self.namespace(0)))
-            try:
-                yield
-            finally:
-                enter_namespace(f"/proc/self/fd/{home.fileno()}")
+        with in_namespace(os.path.join("/run/netns", self.namespace(0))):
+            yield
 
     def hosts(self):
         return range(1, self.n_hosts + 1)

@@ -73,6 +73,13 @@ class Transcript:
         assert not before, f"no block of {page} starts with {list(before)}"
         return script
 
+    def excerpt(self, page, heading, first, last):
+        """Like script(), from the block that starts with `first` to the next that starts with `last`."""
+        found = [block.removeprefix("$ ") for block in blocks(page, "(?:sh|console)", heading)]
+        start = next(n for n, block in enumerate(found) if block.startswith(first))
+        end = next(n for n, block in enumerate(found) if n >= start and block.startswith(last))
+        return self.script(page, heading, skip=found[:start] + found[end + 1 :])
+
     def record(self, command, shown):
         """Return a script that marks the command's output."""
         number = len(self.expected)

@@ -10,11 +10,11 @@ import zipfile
 
 
 class NpmRegistry(http.server.ThreadingHTTPServer):
-    """A registry on loopback. It responds with 404 while not `available`, and holds downloads until `gate` is set."""
+    """A registry, by default on loopback. It responds with 404 while not `available`, and holds downloads until `gate` is set."""
 
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), RegistryHandler)
-        self.url = f"http://127.0.0.1:{self.server_port}/"
+    def __init__(self, address="127.0.0.1"):
+        super().__init__((address, 0), RegistryHandler)
+        self.url = f"http://{address}:{self.server_port}/"
         self.packages = {}
         self.archives = {}
         self.downloads = []

@@ -20,21 +20,8 @@ from http_upstream import HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
 from real_servers import PACKAGES, installed
 from registries import NpmRegistry
+from server_guide import PAGE, RULES, VARIABLE, add_entries
 from sign_in_cluster import SignInCluster
-
-PAGE = "guides/add-a-server.md"
-RULES = [
-    {"groups": ["sre"], "upstreams": ["*"], "operator": True},
-    {"groups": ["dev"], "upstreams": ["demo"]},
-]
-VARIABLE = [
-    (r"^Commit this change.*\n", ""),  # only a terminal is asked
-    (r"^waiting for the members.*\n", ""),
-    (r"\b(team|erlmcp)\d@", "NODE@"),
-    (r"\d{4}-\d\d-\d\dT\d\d:\d\dZ", "MINUTE"),
-    (r"\d+ MiB", "MEMORY"),
-    (r"https?://\S+/account", "ACCOUNT"),
-]
 
 
 def publish(registry, name):
@@ -55,15 +42,8 @@ class Reader:
 
     def run(self, heading, first, last):
         """Run a section's blocks, from the one that starts with `first` to the one that starts with `last`."""
-        blocks = [
-            block.removeprefix("$ ") for block in guides.blocks(PAGE, "(?:sh|console)", heading)
-        ]
-        start, end = (
-            next(n for n, block in enumerate(blocks) if block.startswith(text))
-            for text in (first, last)
-        )
         transcript = guides.Transcript(VARIABLE)
-        script = transcript.script(PAGE, heading, skip=blocks[:start] + blocks[end + 1 :])
+        script = transcript.excerpt(PAGE, heading, first, last)
         done = self.lab.nodes[0].shell("bash", "-ec", f"cd {self.directory}\n{script}", timeout=200)
         assert done.returncode == 0, done
         transcript.check(done.stdout)
@@ -72,13 +52,7 @@ class Reader:
         """Add the entries and rules of a section to the reader's copies."""
         files = self.directory / "new-servers.json", self.directory / "new-rules.json"
         servers, rules = (json.loads(file.read_text()) for file in files)
-        for block in guides.blocks(PAGE, "json", heading):
-            for shown, actual in self.moved.items():
-                block = block.replace(shown, actual)
-            if block.startswith('"'):
-                servers["mcpServers"].update(json.loads(f"{{{block}}}"))
-            else:
-                rules["rules"].append(json.loads(block))
+        add_entries(heading, servers, rules, self.moved.items())
         for file, document in zip(files, (servers, rules)):
             file.write_text(json.dumps(document))
 

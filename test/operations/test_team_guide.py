@@ -21,6 +21,7 @@ import guides
 from everything import EVERYTHING
 from lab import build_directory
 from mcp import CLIENTS, NODE
+from server_guide import NOTES_SERVER
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 GUIDE = "guides/deploy-for-a-team.md"
@@ -84,16 +85,6 @@ files=$(find "$top" -type f | sort | xargs)
 call 1 "$alice" hostile_run '{"code": "result = subprocess.getoutput(\\"grep -ls . '"$files"' | xargs\\")"}' |
   sed "s|$top|.|g" | tee /dev/stderr | grep -Fx 'ok ./ca.pem ./hostile_server.py ./mcp.json'
 """
-NOTES_SERVER = """import json, sys
-RESULTS = {"initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
-                          "serverInfo": {"name": "notes", "version": "1.0"}},
-           "tools/list": {"tools": [{"name": "write", "inputSchema": {"type": "object"}}]},
-           "tools/call": {"content": [{"type": "text", "text": "done"}]}}
-print("notes: ready", file=sys.stderr, flush=True)
-for request in map(json.loads, sys.stdin):
-    if "id" in request:
-        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": RESULTS.get(request["method"], {})}), flush=True)
-"""
 # A background thread writes the audit log, possibly after the call has returned.
 AUDITED = """eventually 'grep -h get-env team/*/log/audit.jsonl | grep alice'\n"""
 COUNTED = """eventually 'erlmcp-admin usage --by user | grep ^carol'\n"""
@@ -101,7 +92,8 @@ HELM_BLOCKS = ("erlmcp-admin() ", "helm ", "build/erlmcp-admin ", "kubectl ")
 # The operator works on copies.
 WORKSTATION = """export ERLMCP_DIR=$top/team/127.0.0.1
 mkdir ../copies; cp ca.pem team/127.0.0.1/secrets.key ../copies; cd ../copies
-scp() { cp "$1" "$top/team/new" && mv "$top/team/new" "$top/team/127.0.0.${2:4:1}/$1"; }
+mkdir -p team/node{1,2,3}; mv secrets.key team/node1
+ssh() { tar -xO >"$top/team/new" && mv "$top/team/new" "$top/team/127.0.0.${1:4:1}/secrets.key"; }
 edit() { jq "${@:2}" "$1" > edited && mv edited "$1"; }
 """
 EDIT = """call 2 "$alice" notes_write '{}' | expect 'Unknown tool'
