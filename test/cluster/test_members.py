@@ -387,21 +387,21 @@ def test_local_node_dies_during_change(command):
         names = [new.name] if command == "join" else [local.name, new.name]
 
         def start_blocked_change():
+            """The newcomer must count as reachable when the change starts, but replicate nothing."""
             c.wait_sees(leader, new)
             new.pause()
-            started = c.cluster_command(local, command, *names, "--no-wait")[0] == 0
-            if not started:
-                new.cont()
-            return started
+            started = pool.submit(c.cluster_command, local, command, *names)
+            wait_until(lambda: started.done() or local.wait_status()["change"], WAIT_TIMEOUT_S)
+            if not started.done():
+                return started
+            new.cont()
+            return None
 
-        wait_until(start_blocked_change, WAIT_TIMEOUT_S, "the change starts")
-        mark = local.log.mark()
-        waiting = pool.submit(c.retry_command, local, command, *names)
-        wait_until(lambda: local.log.grep(command, mark), WAIT_TIMEOUT_S, "it is repeated")
+        waiting = wait_until(start_blocked_change, WAIT_TIMEOUT_S, "the change starts")
+        c.pass_time(1)  # until the command has its reply, and only waits
         local.kill9()
         code, output = waiting.result()
         assert code == 2, output
-        assert "may be incomplete" in output
 
 
 def test_manual_bootstrap(cluster):

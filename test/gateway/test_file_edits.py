@@ -142,7 +142,7 @@ def test_edits():
         first, second, third = lab.serve("a").nodes
         lab.expect(1, "alice", "a")
         allow(first, "bob")
-        wait_alarm(first, "erlmcp-admin diff")
+        wait_alarm(first, "Do not apply it")
         assert Metrics(first).value("erlmcp_alarm_active", alarm="edit_not_applied") == 1
         lab.expect(1, "alice", "a")
         apply(first, "rules")
@@ -260,7 +260,7 @@ def test_file_with_masks():
         assert "hush" not in str(shown)
         shown["mcpServers"]["a"]["tools"] = ["greet"]
         pathlib.Path(lab.file).write_text(json.dumps(shown))
-        wait_alarm(node, "erlmcp-admin diff")
+        wait_alarm(node, "Do not apply it")
         done = node.run("erlmcp-admin", "diff")
         assert done.returncode == 1 and "greet" in done.stdout, done
         node.admin("apply", "--servers", lab.file)
