@@ -155,7 +155,7 @@ def test_edits():
             lambda: "files" not in second.wait_status(), 60, "the second node's file agrees again"
         )
         allow(second, "bob")
-        wait_alarm(second, f"erlmcp-admin apply --rules {path(second, 'rules')}")
+        wait_alarm(second, f"Then replace {path(second, 'rules')} with")
         write(first, "servers", "{")
         wait_alarm(first, "line 1")
         define(first, "b", env={"PASSWORD": "hush"})
