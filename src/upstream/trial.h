@@ -39,9 +39,8 @@ void upstream_trial_close(struct upstream_trial *trial);
  * limits. Returns "" if there is none, or trial is NULL. */
 const char *upstream_trial_warnings(struct upstream_trial *trial);
 
-/* Return a borrowed object that maps the name of each new or changed upstream whose "sandbox" lists
- * paths that this node cannot use to a printable warning without secrets. Returns NULL if trial is
- * NULL. */
+/* Return a borrowed object that maps the name of each new or changed upstream with paths that this
+ * node cannot use to the result of grants_describe_unusable(). Returns NULL if trial is NULL. */
 json_t *upstream_trial_unusable_grants(const struct upstream_trial *trial);
 
 /* Return the borrowed name of an upstream that the trial is waiting for, or NULL if there is none

@@ -59,13 +59,12 @@ static bool has_taken_effect(const json_t *status, const char *const *args, size
 	const json_t *subject = find_node(status, subject_of(status, args, n));
 	const bool is_member = json_get_bool(subject, "member");
 	const bool is_voter = json_get_bool(subject, "voter");
+	const bool joins_as_standby = strcmp(args[0], "join") == 0 && n > 2;
 
 	if (removes_subject(args[0]))
 		return !is_member;
-	if (strcmp(args[0], "demote") == 0)
+	if (strcmp(args[0], "demote") == 0 || joins_as_standby)
 		return is_member && !is_voter;
-	if (strcmp(args[0], "join") == 0 && n > 2) /* as a standby */
-		return is_member;
 	return is_voter;
 }
 
@@ -142,10 +141,10 @@ static int wait_for_change(struct cli *c, const char *const *args, size_t n, jso
 			return CLI_OK;
 		}
 		if (current[0] == '\0' && (was_seen || polls >= UNSEEN_POLLS_MAX)) {
-			(void)fprintf(stderr,
-			              "erlmcp-admin: the membership change has ended before it was "
-			              "complete: check that its nodes are running, and repeat the "
-			              "command\n");
+			(void)fprintf(
+			    stderr,
+			    "erlmcp-admin: the membership change has not taken effect: check "
+			    "`cluster status`, and repeat the command if it still applies\n");
 			return CLI_FAILED;
 		}
 		sleep_ms(POLL_MS);

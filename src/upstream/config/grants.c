@@ -140,9 +140,7 @@ void grants_check_arguments(const struct upstream_config *config)
 	}
 }
 
-/* Return the errno value with which the node's user fails to use a path, or 0. mode is R_OK or
- * W_OK.
- */
+/* Return 0 if the node's user can use a path, or else an errno value. mode is R_OK or W_OK. */
 static int check_access(const char *path, int mode)
 {
 	struct stat info;
@@ -202,6 +200,12 @@ static void list_unusable(const struct upstream_config *config, struct buf *ret)
 	}
 }
 
+/* The arguments of a container refer to its own network and files, or to those of the engine. */
+static bool runs_container(const struct upstream_config *config)
+{
+	return fnmatch("?(*/)@(docker|podman)", config->argv[0], FNM_EXTMATCH) == 0;
+}
+
 static void add_if_hidden(const char *key, const char *path, struct buf *ret)
 {
 	const char *obstacle = path == NULL ? NULL : service_paths_find_obstacle(path);
@@ -214,7 +218,7 @@ static void add_if_hidden(const char *key, const char *path, struct buf *ret)
 /* A server's program and directory are granted implicitly. */
 static void list_hidden_programs(const struct upstream_config *config, struct buf *ret)
 {
-	for (size_t i = 0; config->argv[i] != NULL; i++) {
+	for (size_t i = 0; config->argv[i] != NULL && !runs_container(config); i++) {
 		if (!is_listed(config, "read", config->argv[i]) &&
 		    !is_listed(config, "write", config->argv[i]))
 			add_if_hidden(i == 0 ? "command" : "args", config->argv[i], ret);
@@ -357,8 +361,7 @@ void grants_check_services(const struct upstream_config *config)
 
 	if (config->sandbox == NULL)
 		return;
-	/* The arguments of a container refer to its own network and files. */
-	if (fnmatch("?(*/)@(docker|podman)", config->argv[0], FNM_EXTMATCH) == 0) {
+	if (runs_container(config)) {
 		if (rules == NULL && json_object_get(config->sandbox, "write") == NULL)
 			upstream_log(
 			    config, UPSTREAM_LOG_WARNING,

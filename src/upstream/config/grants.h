@@ -26,10 +26,9 @@ void grants_check_services(const struct upstream_config *config);
 void grants_check_replaceable(const struct upstream_config *config,
                               const struct upstream_config *writer);
 
-/* Return a new string that names the paths in "read" and "write" that cannot take effect on this
- * host, and those in the command line that systemd hides, with the reasons and with secrets
- * redacted. Returns NULL if all can. Accesses the file system through
- * lib/os/path_io.h. */
+/* Return a new, printable string that names the paths in "read" and "write" that cannot take effect
+ * on this host, and those in the command line that systemd hides. It gives the reasons, and redacts
+ * secrets. Returns NULL if there are none. Accesses the file system through lib/os/path_io.h. */
 json_t *grants_describe_unusable(const struct upstream_config *config);
 
 /* Return a granted directory, such as /dev/shm, in which programs put files that they take to be

@@ -205,18 +205,12 @@ static void check_cookie_file(struct doctor *d)
 		              (unsigned)st.st_mode & 07777);
 }
 
-/* Return whether the node can read and write a file in its data directory. Root can access any
- * file, and so judges for the directory's owner. */
-static bool node_can_use(const FTSENT *file, const struct stat *data_dir)
+/* Return whether the owner of the data directory can read and write a file in it. */
+static bool node_can_use(const struct stat *info, const struct stat *data_dir)
 {
-	const struct stat *info = file->fts_statp;
 	const mode_t needed = S_ISDIR(info->st_mode) ? S_IRWXO : S_IROTH | S_IWOTH;
 	mode_t granted = info->st_mode;
 
-	if (geteuid() != 0)
-		return access(file->fts_path, (int)needed) == 0 || errno != EACCES;
-	if (data_dir->st_uid == 0)
-		return true;
 	if (info->st_uid == data_dir->st_uid)
 		granted >>= 6;
 	else if (info->st_gid == data_dir->st_gid)
@@ -226,7 +220,7 @@ static bool node_can_use(const FTSENT *file, const struct stat *data_dir)
 
 static void report_unusable_file(struct doctor *d, const char *path, const struct stat *data_dir)
 {
-	const struct passwd *user = getpwuid(geteuid() == 0 ? data_dir->st_uid : geteuid());
+	const struct passwd *user = getpwuid(data_dir->st_uid);
 	AUTO_BUF name = buf_with_limit(SIZE_MAX);
 	char *remedy =
 	    xasprintf("give the files to the node's user with `sudo chown -R %s %s/`, and "
@@ -249,12 +243,13 @@ static void check_data_files(struct doctor *d)
 	FTS *tree = NULL;
 	const FTSENT *file;
 
-	if (stat(dir, &data_dir) == 0)
+	/* A directory of root's does not show the node's user, which may write through a group. */
+	if (stat(dir, &data_dir) == 0 && data_dir.st_uid != 0)
 		tree = fts_open(parts, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
 	while (tree != NULL && (file = fts_read(tree)) != NULL) {
 		const bool exists = file->fts_info == FTS_F || file->fts_info == FTS_D;
 
-		if (exists && !node_can_use(file, &data_dir)) {
+		if (exists && !node_can_use(file->fts_statp, &data_dir)) {
 			report_unusable_file(d, file->fts_path, &data_dir);
 			break;
 		}

@@ -50,10 +50,10 @@ erlmcp_join_settings:
   # The playbook of 0.6.0 cannot tell that its files are outdated, but stops at an unknown variable.
   NEEDS_PLAYBOOK_0_7_0_OR_LATER: true
 
-# After a downgrade to 0.9.0, the unit lacks what the servers need.
+# Before 0.10.0, as after a downgrade, the unit lacks what the servers need.
 erlmcp_drop_in: |
   {{ lookup('file', role_path ~ '/../../../systemd/erlmcp-mcp-servers.conf') }}
-  {% if erlmcp_plan.package.version.startswith('0.9.') %}
+  {% if erlmcp_plan.package.version is version('0.10', '<') %}
   MemoryDenyWriteExecute=no
   SystemCallFilter=capset
   CacheDirectory=erlmcp
