@@ -181,9 +181,9 @@ def test_sign_in_settings_roll_out_and_a_mistake_stops_at_one_node(site):
     assert site.pids() == pids
 
     # Only a start shows that systemd's sandbox makes this directory read-only.
-    site.on_all("install -d -o erlmcp /srv/audit")
-    site.variables["erlmcp_settings"] = {**settings, "ERLMCP_AUDIT_LOG": "/srv/audit/log"}
-    assert "/srv/audit" in site.play(fails="The node did not start")
+    site.on_all("install -d -o erlmcp /var/backups/audit")
+    site.variables["erlmcp_settings"] = {**settings, "ERLMCP_AUDIT_LOG": "/var/backups/audit/log"}
+    assert "/var/backups/audit" in site.play(fails="The node did not start")
     assert sum(new != old for old, new in zip(pids, site.pids())) == 1
     assert "Hello from node" in site.call(key)
 

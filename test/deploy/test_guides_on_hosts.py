@@ -255,7 +255,7 @@ def follow_add_a_server(site):
 def check_unusable_paths(site):
     """Every path that the service cannot use is named, with the reason."""
     reasons = {
-        "/home/ann": "in a home directory",
+        "/root": "in a home directory",
         "/var/tmp/notes": "in /tmp or /var/tmp",
         "/var/backups": "on a file system that is read-only",
         "/srv/docs": "not writable by the node's user",
@@ -272,10 +272,10 @@ def check_unusable_paths(site):
             assert re.search(rf"is {reason}[^:]*: {path}", printed), (command, path)
     site.apply(lambda servers, _: servers["mcpServers"].pop("stray"))
 
-    site.on(1, "echo token >token\ncp /srv/lab/server.py .")
+    site.on(1, "echo token | sudo tee /root/token\nsudo cp /srv/lab/server.py /root")
     for entry in (
-        {"url": "https://192.0.2.254/mcp", "tokenFile": "/home/ann/token"},
-        {"command": "python3", "args": ["/home/ann/server.py"]},
+        {"url": "https://192.0.2.254/mcp", "tokenFile": "/root/token"},
+        {"command": "python3", "args": ["/root/server.py"]},
     ):
         site.edit_copies(lambda servers, _, entry=entry: servers["mcpServers"].update(own=entry))
         printed = site.fails(1, "erlmcp-admin apply --servers new-servers.json")
