@@ -30,9 +30,10 @@ delete_old() { # cluster ID, name of the new backup
 case $BACKUP_KEEP in
 '' | 0* | *[!0-9]*) fail "BACKUP_KEEP is \"$BACKUP_KEEP\"; it must be a number, at least 1" ;;
 esac
-# The unit has private copies of these, in which no subdirectory exists.
+# The unit has private copies of the first two, in which no subdirectory exists. The node's unit empties
+# the third when it stops.
 case $(realpath -m "$BACKUP_DIRECTORY") in
-/tmp | /var/tmp) fail "backups in $BACKUP_DIRECTORY would be deleted; set BACKUP_DIRECTORY to a directory in /var/backups" ;;
+/tmp | /var/tmp | /dev/shm | /dev/shm/*) fail "backups in $BACKUP_DIRECTORY would be deleted; set BACKUP_DIRECTORY to a directory in /var/backups" ;;
 esac
 [ -w "$BACKUP_DIRECTORY" ] || fail "$BACKUP_DIRECTORY must be a directory that the user $(id -un) can write to"
 trap remove_temporary_files EXIT

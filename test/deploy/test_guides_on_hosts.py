@@ -282,7 +282,7 @@ def check_unusable_paths(site):
         assert "in a home directory" in printed
 
     for host in 1, 2:
-        for path in "/tmp/a", "/var/tmp/a", "/srv/../tmp/a", "a", "/root/a", "/var/backups/a":
+        for path in "/tmp/a", "/var/tmp/a", "/srv/../tmp/a", "a", "/dev/shm/a", "/var/backups/a":
             assert "such as /var/lib/erlmcp" in site.fails(host, f"erlmcp-admin backup {path}")
 
 
@@ -303,6 +303,15 @@ def check_stopped_node(site):
     )
     site.on(3, "erlmcp-admin secrets-key create /etc/erlmcp/new.key")
     site.on(3, "sudo -u erlmcp test -r /etc/erlmcp/new.key")
+
+    files = "/etc/erlmcp/erlmcp.env", "/etc/erlmcp/node.key", "/etc/erlmcp/log/audit.jsonl"
+    for path in files:
+        owner = site.on(3, f"sudo stat -c %U:%G {path}").strip()
+        site.on(3, f"sudo chown root:root {path}")
+        printed = site.fails(3, "erlmcp-admin doctor")
+        assert re.search(f"the node's user cannot [a-z ]+{path}", printed)
+        site.on(3, f"sudo chown {owner} {path}")
+    assert "the node's user cannot" not in site.fails(3, "erlmcp-admin doctor")
 
     site.on(3, "sudo chown root /var/lib/erlmcp/raft/state")
     site.on(3, "sudo systemctl start --no-block erlmcp")

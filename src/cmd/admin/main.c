@@ -389,7 +389,8 @@ static const struct cli_command core_commands[] = {
      .group = CLI_GROUP_RECOVER,
      .args = "FILE [--dry-run]",
      .summary = "Create a new single-node cluster from a backup",
-     .details = "The local node must be stopped and its data directory empty.",
+     .details = "The local node must be stopped and its data directory empty. Run this as the "
+                "node's user; on a host with the service, with `sudo -u erlmcp`.",
      .example = "monday.backup --dry-run",
      .min_args = 1,
      .max_args = 1,

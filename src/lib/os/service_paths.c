@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#define PRIVATE_TMP_MOUNT "*/systemd-private-*/tmp /tmp *"
+
 static const struct {
 	const char *paths;
 	const char *mount; /* its line in /proc/self/mountinfo */
@@ -12,7 +14,7 @@ static const struct {
 } obstacles[] = {
     {"/@(home|root|run/user)?(/*)", "*/inaccessible/dir /root *",
      "in a home directory, which the systemd service cannot see"},
-    {"?(/var)/tmp?(/*)", "*/systemd-private-*/tmp /tmp *",
+    {"?(/var)/tmp?(/*)", PRIVATE_TMP_MOUNT,
      "in /tmp or /var/tmp, of which the systemd service has private, temporary copies"},
 };
 
@@ -40,4 +42,12 @@ const char *service_paths_find_obstacle(const char *path)
 			return obstacles[i].reason;
 	}
 	return NULL;
+}
+
+const char *service_paths_find_storage_obstacle(const char *path)
+{
+	/* A process cannot see RemoveIPC=, but our unit sets it together with PrivateTmp=. */
+	if (fnmatch("/dev/shm?(/*)", path, FNM_EXTMATCH) == 0 && has_mount(PRIVATE_TMP_MOUNT))
+		return "in /dev/shm, where systemd deletes the service's files when it stops";
+	return service_paths_find_obstacle(path);
 }

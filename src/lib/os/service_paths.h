@@ -9,5 +9,7 @@
  *
  * The path is compared as text, and is not accessed, so this does not block on a file system. */
 const char *service_paths_find_obstacle(const char *path);
+/* Likewise for a file that must outlast this process, which rules out /dev/shm too. */
+const char *service_paths_find_storage_obstacle(const char *path);
 
 #endif

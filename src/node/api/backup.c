@@ -151,8 +151,8 @@ static enum status check_destination(struct backup *b)
 	char dir[PATH_MAX];
 
 	memcpy(copy, b->path, sizeof copy);
-	b->obstacle =
-	    service_paths_find_obstacle(realpath(dirname(copy), dir) == NULL ? b->path : dir);
+	b->obstacle = service_paths_find_storage_obstacle(
+	    realpath(dirname(copy), dir) == NULL ? b->path : dir);
 	if (b->obstacle != NULL)
 		return ST_REFUSED;
 	return access(b->path, F_OK) == 0 ? ST_EXISTS : ST_OK;

@@ -254,7 +254,7 @@ static void report_request_failure(const struct cli *c, enum status st, int time
 		    stderr,
 		    "%s: cannot look for a node in %s: permission denied. If the node "
 		    "uses another directory, name it with --dir or ERLMCP_DATA_DIR; otherwise "
-		    "run as the node's user or as root\n",
+		    "run as the node's user, or as root with sudo\n",
 		    c->program, v->data_dir);
 	else if (st == ST_REFUSED && access(path, F_OK) == 0 && access(path, R_OK | W_OK) != 0)
 		(void)fprintf(stderr,
@@ -530,7 +530,9 @@ static int load_installed_settings(struct cli *c, const struct cli_command *cmd)
 	st = settings_file_load_installed(c->root, &cause);
 	if (st == ST_OK || st == ST_NOT_FOUND || !starts_node(cmd))
 		return CLI_OK;
-	if (service_is_addressed(c))
+	if (service_is_addressed(c) && getenv("NOTIFY_SOCKET") != NULL) /* this is the service */
+		fix = "give it the group " SERVICE_USER " and mode 0640";
+	else if (service_is_addressed(c))
 		fix = "start the service with " SERVICE_START
 		      ", or name another node's directory with --dir";
 	(void)fprintf(stderr, "%s: cannot read %s/etc/" SETTINGS_FILE ": %s; %s\n", c->program,

@@ -1,7 +1,9 @@
 /* Doctor checks of the local host: configuration, cookie, permissions, disk and node state. */
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <fts.h>
+#include <grp.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +22,7 @@
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
 #include "node/cli/service.h"
+#include "node/cli/settings_file.h"
 #include "node/config_check.h"
 #include "node/identity_file.h"
 #include "node/revision_check.h"
@@ -205,68 +208,97 @@ static void check_cookie_file(struct doctor *d)
 		              (unsigned)st.st_mode & 07777);
 }
 
-/* Return whether the owner of the data directory can read and write a file in it. */
-static bool node_can_use(const struct stat *info, const struct stat *data_dir)
+/* Make access(2), which uses the real IDs, judge for the owner of the data directory. Each check
+ * has its own process. Returns that user, or NULL if this process cannot stand in for them. A
+ * directory of root's does not show the node's user, who may write to it through a group. */
+static const struct passwd *assume_node_user(const char *data_dir)
 {
-	const mode_t needed = S_ISDIR(info->st_mode) ? S_IRWXO : S_IROTH | S_IWOTH;
-	mode_t granted = info->st_mode;
+	const struct passwd *user;
+	struct stat info;
 
-	if (info->st_uid == data_dir->st_uid)
-		granted >>= 6;
-	else if (info->st_gid == data_dir->st_gid)
-		granted >>= 3;
-	return (granted & needed) == needed;
+	if (stat(data_dir, &info) != 0 || info.st_uid == 0)
+		return NULL;
+	user = getpwuid(info.st_uid);
+	if (user == NULL || user->pw_uid == getuid())
+		return user;
+	if (initgroups(user->pw_name, user->pw_gid) != 0 ||
+	    setregid(user->pw_gid, (gid_t)-1) != 0 || setreuid(user->pw_uid, (uid_t)-1) != 0)
+		return NULL;
+	return user;
 }
 
-static void report_unusable_file(struct doctor *d, const char *path, const struct stat *data_dir)
+/* Report a file for which the node's user lacks the access in mode, and return whether it does. */
+static bool report_if_denied(struct doctor *d, const char *path, int mode, const char *remedy)
 {
-	const struct passwd *user = getpwuid(data_dir->st_uid);
 	AUTO_BUF name = buf_with_limit(SIZE_MAX);
-	char *remedy =
-	    xasprintf("give the files to the node's user with `sudo chown -R %s %s/`, and "
-	              "let that user read and write them",
-	              user == NULL ? "USER" : user->pw_name, d->cli->config.values.data_dir);
 
+	if (access(path, mode) == 0 || errno != EACCES)
+		return false;
 	printable_text(&name, path);
-	doctor_report(d, DOCTOR_FAILURE, remedy, "the node's user cannot read and write %s",
-	              buf_text(&name));
-	free(remedy);
+	doctor_report(d, DOCTOR_FAILURE, remedy, "the node's user cannot %s %s",
+	              mode == R_OK ? "read" : "read and write", buf_text(&name));
+	return true;
 }
 
 /* Report the first of the node's own files that it cannot use, as after it has been run as root. */
-static void check_data_files(struct doctor *d)
+static void check_data_files(struct doctor *d, const char *user)
 {
 	const char *dir = d->cli->config.values.data_dir;
 	char *parts[] = {xasprintf("%s/identity", dir), xasprintf("%s/lock", dir),
-	                 xasprintf("%s/raft", dir), NULL};
-	struct stat data_dir;
-	FTS *tree = NULL;
+	                 xasprintf("%s/" CONTROL_SECRET_FILE, dir), xasprintf("%s/raft", dir),
+	                 NULL};
+	char *remedy =
+	    xasprintf("give the files to the node's user with `sudo chown -R %s %s/`, and "
+	              "let that user read and write them",
+	              user, dir);
+	FTS *tree = fts_open(parts, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
 	const FTSENT *file;
 
-	/* A directory of root's does not show the node's user, which may write through a group. */
-	if (stat(dir, &data_dir) == 0 && data_dir.st_uid != 0)
-		tree = fts_open(parts, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
 	while (tree != NULL && (file = fts_read(tree)) != NULL) {
-		const bool exists = file->fts_info == FTS_F || file->fts_info == FTS_D;
+		const bool is_plain = file->fts_info == FTS_F || file->fts_info == FTS_D;
 
-		if (exists && !node_can_use(file->fts_statp, &data_dir)) {
-			report_unusable_file(d, file->fts_path, &data_dir);
+		if (is_plain && report_if_denied(d, file->fts_path, R_OK | W_OK, remedy))
 			break;
-		}
 	}
 	if (tree != NULL)
 		(void)fts_close(tree);
+	free(remedy);
 	for (size_t i = 0; parts[i] != NULL; i++)
 		free(parts[i]);
 }
 
+/* Root can read the settings and the files that they name, even if the node cannot. */
+static void check_configured_files(struct doctor *d)
+{
+	static const char remedy[] =
+	    "give it the group of the node's user with chgrp, and mode 0640";
+	const struct node_config *values = &d->cli->config.values;
+
+	if (service_is_addressed(d->cli))
+		(void)report_if_denied(d, SERVICE_SETTINGS_DIR "/" SETTINGS_FILE, R_OK, remedy);
+	for (size_t i = 0; i < config_n_keys; i++) {
+		const struct config_key *key = &config_keys[i];
+
+		if (key->type == CONFIG_STRING && fnmatch("*_file", key->name, 0) == 0)
+			(void)report_if_denied(d, config_get_text(values, key->name), R_OK, remedy);
+	}
+	(void)report_if_denied(d, config_get_text(values, "audit_log"), R_OK | W_OK,
+	                       "give it and its directory to the node's user with chown");
+}
+
 void doctor_check_permissions(struct doctor *d)
 {
+	const struct passwd *user;
+
 	check_directory(d, "data", d->cli->config.values.data_dir);
-	check_data_files(d);
 	if (d->cli->config.values.log_dir[0] != '\0')
 		check_directory(d, "log", d->cli->config.values.log_dir);
 	check_cookie_file(d);
+	user = assume_node_user(d->cli->config.values.data_dir);
+	if (user == NULL)
+		return;
+	check_data_files(d, user->pw_name);
+	check_configured_files(d);
 }
 
 /* --- Disk ---------------------------------------------------------------------------- */
@@ -694,9 +726,9 @@ static void report_unusable_grants(struct doctor *d)
 	warnings = json_parse(buf_view(&result.out));
 	json_object_foreach (warnings, upstream, warning)
 		doctor_report(d, DOCTOR_WARNING,
-		              "grant a path that the node's user can use on this host, such as a "
-		              "directory of its own in /srv; files that a server writes need "
-		              "storage that all hosts share",
+		              "grant a directory that exists on this host, such as one in /srv, "
+		              "and give it to the node's user with chown; files that a server "
+		              "writes need storage that all hosts share",
 		              "upstream %s: %s", upstream, json_string_value(warning));
 }
 

@@ -56,8 +56,8 @@ void doctor_check_config(struct doctor *d);
  * the results to d->findings. */
 void doctor_check_cookie(struct doctor *d);
 
-/* Check the permissions of the data directory, the log directory and the cookie file. Adds the
- * results to d->findings. */
+/* Check the permissions of the data directory, the log directory and the cookie file, and that
+ * the node's user can use its files. Adds the results to d->findings. Changes the real user ID. */
 void doctor_check_permissions(struct doctor *d);
 
 /* Check free space, free inodes and fdatasync() latency on the data directory's file system. Adds
