@@ -311,6 +311,7 @@ def test_data_directory_of_another_user():
             expect_rejection(node, "sudo -u nobody", *args)
         for command in "start", "restart", "foreground":
             assert "cannot run the node as root" in node.run("erlmcp", command).stderr
+        os.chmod(c.directory, 0o711)
         assert "cannot read and write" not in node.admin("doctor", "--json", code=None).stdout
         os.chown(os.path.join(node.data, "raft/state"), 0, 0)
         assert "cannot read and write" in node.admin("doctor", "--json", code=None).stdout
