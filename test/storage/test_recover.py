@@ -317,6 +317,9 @@ def test_data_directory_of_another_user():
         assert "cannot read and write" in node.admin("doctor", "--json", code=None).stdout
 
         subprocess.run(["chown", "-R", "0", node.data], check=True)
+        os.chown(node.data, NOBODY, -1)  # like the volume of a container that runs as root
+        assert "cannot read and write" not in node.admin("doctor", "--json", code=None).stdout
+        os.chown(node.data, 0, -1)
         os.chmod(os.path.join(node.data, "identity"), 0)
         done = node.shell(
             "setpriv",

@@ -208,6 +208,15 @@ static void check_cookie_file(struct doctor *d)
 		              (unsigned)st.st_mode & 07777);
 }
 
+static bool node_runs_as_root(const struct node_config *v)
+{
+	char path[CONFIG_PATH_MAX + 32];
+	struct stat st;
+
+	(void)snprintf(path, sizeof path, "%s/" CONTROL_SECRET_FILE, v->data_dir);
+	return (stat(path, &st) == 0 ? st.st_uid : geteuid()) == 0;
+}
+
 /* Make access(2), which uses the real IDs, judge for the owner of the data directory. Each check
  * has its own process. Returns that user, or NULL if this process cannot stand in for them. A
  * directory of root's does not show the node's user, who may write to it through a group. */
@@ -294,6 +303,10 @@ void doctor_check_permissions(struct doctor *d)
 	if (d->cli->config.values.log_dir[0] != '\0')
 		check_directory(d, "log", d->cli->config.values.log_dir);
 	check_cookie_file(d);
+	/* The service keeps its user even if root has once run the node. */
+	if (getuid() == 0 && node_runs_as_root(&d->cli->config.values) &&
+	    !service_is_addressed(d->cli))
+		return;
 	user = assume_node_user(d->cli->config.values.data_dir);
 	if (user == NULL)
 		return;
@@ -605,15 +618,6 @@ static void report_enforcement(struct doctor *d, unsigned abi, bool has_upstream
 	if (abi < SANDBOX_ABI_RENAME)
 		doctor_report(d, DOCTOR_WARNING, "upgrade to Linux 5.19 or later",
 		              "sandboxed upstreams cannot move files between directories");
-}
-
-static bool node_runs_as_root(const struct node_config *v)
-{
-	char path[CONFIG_PATH_MAX + 32];
-	struct stat st;
-
-	(void)snprintf(path, sizeof path, "%s/" CONTROL_SECRET_FILE, v->data_dir);
-	return (stat(path, &st) == 0 ? st.st_uid : geteuid()) == 0;
 }
 
 /* Sampling is not a warning, because nothing can be done about it in most containers. */
