@@ -612,7 +612,8 @@ static int request_backup(struct cli *c, const char *path)
 	if (!check_not_existing(c, path))
 		return CLI_FAILED;
 	code = cli_relay(c, "backup", &path, 1, BACKUP_TIMEOUT_MS);
-	if (code != CLI_OK || access(path, F_OK) == 0)
+	/* Root may be unable to look, as on NFS with root_squash. */
+	if (code != CLI_OK || access(path, F_OK) == 0 || errno != ENOENT)
 		return code;
 	(void)fprintf(
 	    stderr,
