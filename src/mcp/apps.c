@@ -112,3 +112,8 @@ bool apps_may_call(const json_t *tool)
 {
 	return is_visible_to_apps(tool, true);
 }
+
+json_t *apps_model_only(void)
+{
+	return json_pack("{s:{s:{s:[s]}}}", "_meta", "ui", "visibility", "model");
+}

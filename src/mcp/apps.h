@@ -43,5 +43,7 @@ bool apps_tool_links_to(const json_t *tool, const char *uri);
 bool apps_tool_has_app(const json_t *tool);
 /* Return whether the visibility of a tool definition lets apps call it, as it does by default. */
 bool apps_may_call(const json_t *tool);
+/* Return a new merge patch (payload_patch()) after which apps may not call a tool. */
+json_t *apps_model_only(void);
 
 #endif

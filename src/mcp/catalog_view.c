@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/text.h"
@@ -775,10 +776,9 @@ static void put_item(struct buf *b, const struct catalog_item *item, bool has_se
 	buf_bytes(b, text->json.base + text->name_offset, text->json.len - text->name_offset);
 }
 
-/* Qualify the page links of the tool definition that is at the end of b, from offset start. */
-static void qualify_tool_links(struct buf *b, size_t start, const struct catalog_item *item)
+/* Apply a merge patch to the definition that is at the end of b, from offset start. */
+static void patch_definition(struct buf *b, size_t start, const json_t *patch)
 {
-	json_auto_t *patch = apps_qualify_links(&item->source->pages, item->entry->definition);
 	AUTO_BUF patched = buf_with_limit(SIZE_MAX);
 
 	if (buf_status(b) == ST_OK && json_object_size(patch) > 0) {
@@ -788,6 +788,46 @@ static void qualify_tool_links(struct buf *b, size_t start, const struct catalog
 		b->st = buf_status(&patched);
 		buf_bytes(b, patched.base, patched.len);
 	}
+}
+
+static void qualify_tool_links(struct buf *b, size_t start, const struct catalog_item *item)
+{
+	json_auto_t *patch = apps_qualify_links(&item->source->pages, item->entry->definition);
+
+	patch_definition(b, start, patch);
+}
+
+static void close_tool_to_apps(struct buf *b, size_t start, const struct catalog_item *item)
+{
+	json_auto_t *patch = apps_may_call(item->entry->definition) ? apps_model_only() : NULL;
+
+	patch_definition(b, start, patch);
+}
+
+/* A host lets an app call every tool of its connection, unless the tool's visibility forbids that.
+ * Return an array that says for each source whether its tools must forbid it, because it has no app
+ * and the list has another source's. The caller frees it. items are in source order. */
+static bool *find_closed_sources(const struct catalog_view *view, const struct catalog_item *items,
+                                 size_t n_items)
+{
+	bool *is_closed = xcalloc(view->n + 1, sizeof *is_closed);
+	bool lists_app = false;
+
+	for (size_t i = 0; i < n_items; i++) {
+		/* A source must not be able to hide an app by using up a shared budget. */
+		struct catalog_view budget = {.budget = CATALOG_MESSAGE_BUDGET};
+		const struct catalog_source *source = items[i].source;
+
+		if (i > 0 && source == items[i - 1].source)
+			continue;
+		if (source_has_apps(&budget, source))
+			lists_app = true;
+		else
+			is_closed[source - view->sources] = true;
+	}
+	if (!lists_app)
+		memset(is_closed, 0, view->n * sizeof *is_closed);
+	return is_closed;
 }
 
 static void put_cursor(struct buf *b, const struct catalog_item *last)
@@ -807,12 +847,14 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 	const size_t start = ret->len;
 	struct catalog_item *items;
 	size_t visible = 0;
+	bool *is_closed;
 	size_t n;
 
 	if (cursor != NULL && !text_starts_with(cursor, cursor_prefix))
 		return ST_INVALID;
 	if (catalog_view_items(view, kind, &items, &n) != ST_OK)
 		return ST_NOMEM;
+	is_closed = find_closed_sources(view, items, kind == CATALOG_TOOL ? n : 0);
 	cursor = cursor == NULL ? "" : cursor + strlen(cursor_prefix);
 	for (size_t i = 0; i < n; i++) {
 		if (items[i].prefix != NULL &&
@@ -831,6 +873,8 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 		put_item(ret, &items[n], has_session);
 		if (items[n].entry->has_app)
 			qualify_tool_links(ret, item_start, &items[n]);
+		else if (is_closed[items[n].source - view->sources])
+			close_tool_to_apps(ret, item_start, &items[n]);
 		if (view->on_listed != NULL)
 			view->on_listed(view->is_listed_arg, items[n].source, items[n].entry);
 	}
@@ -838,6 +882,7 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 	if (n < visible)
 		put_cursor(ret, &items[n - 1]);
 	buf_u8(ret, '}');
+	free(is_closed);
 	free(items);
 	return buf_status(ret);
 }

@@ -11,6 +11,8 @@
  *   - The pages of MCP Apps are qualified (mcp/apps.h), so that no change to any catalog can
  *     redirect them. An app itself uses its server's own names and URIs. Those are accepted if the
  *     app can only have come from one source.
+ *   - If a list of tools has a source with an app, the tools of the sources without one are marked
+ *     as being for the model only, so that hosts do not let the app call them.
  *   - In a tool set, only selected tools and prompts have a name, and a renamed tool takes
  *     precedence. A URI has the same source whether or not it is selected, so that a link never
  *     leads to another upstream. */

@@ -2,14 +2,17 @@
 
 import json
 import os
+import subprocess
 
 import pytest
 
+import sse
 import team
 from audit import Audited
 from catalog import upstream
 from gateway import Gateway
-from lab import wait_until
+from lab import WAIT_TIMEOUT_S, wait_until
+from mcp import CLIENTS, NODE, PORT
 
 PAGE = "ui://widget/app.html"
 HOST = {"extensions": {"io.modelcontextprotocol/ui": {"mimeTypes": ["text/html;profile=mcp-app"]}}}
@@ -17,6 +20,7 @@ RULES = [
     {"users": ["alice"], "upstreams": ["*"]},
     {"users": ["bob"], "upstreams": ["test"]},
     {"users": ["carol"], "upstreams": ["test"]},
+    {"users": ["dan"], "upstreams": ["other", "plain"]},
     {"users": ["carol"], "upstreams": ["prod"], "tools": ["show"], "resources": ["none"]},
 ]
 
@@ -199,3 +203,71 @@ def test_lists_of_one_user(lab):
     for client in alice, team.User(lab.nodes[1], "alice", alice.key):
         assert call(client, "tick").startswith("Ambiguous tool name")
     alice.call("own_show", disable="tick")
+
+
+def visibilities(user):
+    tools = user.request("tools/list")["result"]["tools"]
+    return {item["name"]: item.get("_meta", {}).get("ui", {}).get("visibility") for item in tools}
+
+
+@pytest.mark.skipif(
+    not os.path.exists(NODE), reason="ext-apps is not installed: tools/deps/node.sh"
+)
+def test_app_calls_only_servers_with_apps(lab):
+    """behind the official AppBridge, a page calls its own tools, and none of a server without an app"""
+    node = lab.nodes[0]
+    done = node.shell(
+        NODE,
+        os.path.join(CLIENTS, "app_host.mjs"),
+        f"http://{lab.fabric.address(node.host)}:{PORT}/mcp",
+        team.create_key(node, "alice"),
+        *("prod_refresh", "prod_tick", "tick", "other_alone", "alone", "common"),
+    )
+    assert done.returncode == 0, done
+    assert json.loads(done.stdout) == {
+        "prod_refresh": "prod",
+        "prod_tick": "prod",
+        "tick": "prod",
+        "other_alone": "refused",
+        "alone": "refused",
+        "common": "refused",
+    }
+
+
+def test_lists_without_an_app_do_not_change(lab):
+    """an app that a user may not use, or that is on another endpoint, leaves their tools alone"""
+    alice, dan = (team.User(lab.nodes[1], name).initialize(**HOST) for name in ("alice", "dan"))
+    assert visibilities(alice)["other_alone"] == ["model"]
+    assert visibilities(dan) == {"common": None, "other_alone": None, "other_tick": None}
+    alone = team.User(lab.nodes[1], "alice", alice.key).at(path="/mcp/other").initialize(**HOST)
+    assert visibilities(alone) == {"alone": None, "tick": None}
+
+
+def test_listed_page_closes_other_tools():
+    """a server that starts to list a page has an app, in tool sets too, and clients are told"""
+    cluster = {"state": "cluster"}
+    tools = ["write", tool("kept", owner="crm"), tool("hidden", ui={"visibility": []})]
+    with Gateway(
+        crm=upstream("crm", tools, cluster), map=upstream("map", ["show"], cluster, resources=[])
+    ) as lab:
+        with open(lab.file, "r+", encoding="utf-8") as file:
+            sets = {"both": {"upstreams": {"crm": {}, "map": {}}}}
+            document = json.load(file) | {"toolSets": sets}
+            file.seek(0)
+            json.dump(document, file)
+        lab.settings.update(team.SETTINGS)
+        alice = team.User(lab.serve("crm", "map").nodes[0], "alice")
+        listener = team.User(alice.node, "alice", alice.key).initialize(**HOST)
+        stream = listener.send("GET")
+        assert visibilities(listener)["crm_write"] is None
+        listener.call("map_show", publish=PAGE)
+        methods = (message.get("method") for message in sse.messages(stream, WAIT_TIMEOUT_S))
+        assert "notifications/tools/list_changed" in methods
+        for client in listener, alice, alice.at(path="/mcp/both"):
+            assert visibilities(client) == {
+                "crm_hidden": [],
+                "crm_kept": ["model"],
+                "crm_write": ["model"],
+                "map_show": None,
+            }
+        assert '"owner": "crm"' in json.dumps(alice.request("tools/list"))

@@ -123,6 +123,15 @@ static json_t *listed_definitions(const struct catalog *entries, enum catalog_ki
 	return definitions;
 }
 
+static bool lists_page(const struct catalog *entries, enum catalog_kind kind)
+{
+	for (size_t i = 0; i < catalog_count(entries, kind); i++) {
+		if (apps_is_page(catalog_at(entries, kind, i)->name))
+			return true;
+	}
+	return false;
+}
+
 /* Clients are notified if the entries differ, which a list in another order does not cause. Returns
  * whether they were. */
 static bool replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list,
@@ -131,6 +140,7 @@ static bool replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 	struct catalog *entries = up->catalog->entries[generation];
 	json_t **notes = &up->catalog->notes[generation][kind];
 	const char *home = json_string_value(upstream_list(up, generation, kind)->home);
+	const bool listed_page = lists_page(entries, kind);
 	json_auto_t *before = listed_definitions(entries, kind);
 	json_auto_t *after = NULL;
 	json_t *item;
@@ -151,6 +161,9 @@ static bool replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 	if (json_equal(before, after) == 1)
 		return false;
 	notify_change(up, kind);
+	/* Whether the upstream has an app decides the visibility of tools (mcp/catalog_view.h). */
+	if (lists_page(entries, kind) != listed_page)
+		notify_change(up, CATALOG_TOOL);
 	return true;
 }
 
