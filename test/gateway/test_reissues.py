@@ -121,6 +121,13 @@ class Call:
     def wait_runs(self, count):
         wait_until(lambda: self.runs() >= count, WAIT_TIMEOUT_S, f"the call runs {count} times")
 
+    def wait_ended(self, node):
+        def is_in_flight():
+            listing = json.loads(node.run("erlmcp-admin", "in-flight", "--json").stdout)
+            return any(call["user"] == self.user.name for call in listing["calls"])
+
+        wait_until(lambda: not is_in_flight(), WAIT_TIMEOUT_S, "the call has ended")
+
     def release(self):
         """Let all executions end, including future ones."""
         self.file("open").touch()
@@ -453,6 +460,7 @@ def denied_reissue_leaves_record(stage):
 def limited_reissue_leaves_record(stage):
     call = stage.lost_call()
     call.release()
+    call.wait_ended(stage.owner)  # until then, it counts toward the limit
     read = Call(call.user, "read")
     reads = [read.stream(stage.survivor) for _ in range(CALLS_MAX)]
     limited = call.send(stage.survivor)
@@ -663,6 +671,35 @@ def test_short_write_needs_no_further_commit(lab, user):
     control = min(commits(BRIDGE) for _ in range(3))
     assert control >= count
     assert min(commits({}) for _ in range(3)) < control + count / 2
+
+
+def test_copies_do_not_compete_for_the_record(lab, user):
+    """each copy of a long write commits a few entries at most, and none if it is rejected"""
+    count = 150
+    call = Call(user, asks=True)
+    asked = call.send(lab.survivor).read()["result"]
+    accepted = dict.fromkeys(asked["inputRequests"], {"action": "accept", "content": {}})
+    answer = {"requestState": asked["requestState"], "inputResponses": accepted}
+    keyed = Call(user)
+    key = {"Idempotency-Key": "the-same"}
+    originals = [call.send(lab.survivor, **answer), keyed.send(lab.survivor, key)]
+    assert all(request.is_stream() for request in originals)
+
+    def commits(send):
+        before = lab.owner.wait_status()["raft"]["applied"]
+        with concurrent.futures.ThreadPoolExecutor(count) as pool:
+            copies = list(pool.map(send, (lab.nodes[n % 3] for n in range(count))))
+            list(pool.map(Request.response, copies))
+        return copies, lab.owner.wait_status()["raft"]["applied"] - before
+
+    copies, entries = commits(lambda node: keyed.send(node, key, requestState="x"))
+    assert all("error" in copy.read() for copy in copies)
+    assert entries < count
+    copies, entries = commits(lambda node: call.send(node, **answer))
+    assert entries < 10 * count
+    call.release()
+    keyed.release()
+    assert {request.outcome() for request in originals + copies} == {"run 1"}
 
 
 @pytest.mark.parametrize("name", ["haproxy", "nginx"])

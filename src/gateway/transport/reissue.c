@@ -21,6 +21,7 @@ enum {
 	RENEWAL_US = 1000000,
 	LOST_AFTER_US = 5000000,  /* a record that stays unchanged for this long is lost */
 	SORTED_BYTES_MAX = 16384, /* larger arguments are compared as they were written */
+	OWN_CLAIMS_MAX = 3,       /* one may lose to a renewal by the request's first node */
 	SEEN_INDEX_ANSWERED = 0,
 };
 
@@ -65,6 +66,7 @@ struct stream_record {
 
 	uint64_t search_index; /* the log index of the search's first read, or 0 before it */
 	int64_t search_us;     /* when that was */
+	unsigned own_claims;   /* attempts to take its own record along */
 
 	/* The latest write. One whose outcome is unknown is repeated under the same request ID. */
 	struct state_write write;
@@ -219,7 +221,8 @@ static uint64_t digest_call(const struct mcp_request *request)
 }
 
 /* Return what all copies of a request have in common: the session of the call that it continues, or
- * else the one that is derived from its Idempotency-Key. The result is zero if it has neither. */
+ * else the one that is derived from its Idempotency-Key. The result is zero if it has neither, or
+ * if it will be rejected for its requestState. */
 static struct session_id identify_request(const struct mcp_request *request)
 {
 	const char *state = json_get_str(request->message.params, "requestState");
@@ -227,7 +230,7 @@ static struct session_id identify_request(const struct mcp_request *request)
 
 	if (resume_token_parse(state, request->binding, request->gateway->digest_key, &token))
 		return sessionless_token_session(&token);
-	return request->session.id;
+	return request->continues_call ? (struct session_id){{0}} : request->session.id;
 }
 
 static struct stream_record *stream_record_new(struct mcp_request *request)
@@ -290,11 +293,13 @@ static void claim(struct stream_record *record, const struct resume_token *call,
 	record->stored.call = *call;
 	record->is_reissue = memcmp(call->session, &record->stored.holder, SESSION_ID_BYTES) != 0;
 	record->state = RECORD_CLAIMING;
-	write_if_needed(record);
 }
 
 /* A load balancer's resend, or a request with a requestState, takes its own record along. Otherwise
- * that would stay lost after the response. Returns false if it has none. */
+ * that would stay lost after the response. Returns false if it has none.
+ *
+ * Only one of several copies of a request can hold the record. The others soon follow the call
+ * without it, because each attempt costs a replicated write. */
 static bool claim_own_record(struct stream_record *record, struct ipc_session session)
 {
 	static const struct session_id none;
@@ -308,6 +313,8 @@ static bool claim_own_record(struct stream_record *record, struct ipc_session se
 		if (memcmp(&found.holder, self, sizeof *self) == 0 ||
 		    memcmp(found.call.session, self, sizeof *self) == 0) {
 			claim(record, &found.call, revision);
+			if (++record->own_claims > OWN_CLAIMS_MAX)
+				record->state = RECORD_RELEASED;
 			return true;
 		}
 	}
@@ -354,6 +361,7 @@ bool reissue_on_read(struct mcp_request *request, const struct ipc_session *stor
 	record->is_reissue = false;
 	if (stored != NULL && !claim_own_record(record, *stored) && !has_own_call)
 		claim_lost_record(record, *stored);
+	write_if_needed(record);
 	return true;
 }
 
