@@ -153,7 +153,7 @@ struct mcp_client {
 
 	uint64_t listen_handle;  /* the active subscriptions/listen request, or 0 */
 	int64_t listen_due_ms;   /* earliest time to send subscriptions/listen */
-	bool listen_unsupported; /* the server rejected subscriptions/listen */
+	int64_t listen_delay_ms; /* the latest delay before it; 0 once it has been acknowledged */
 };
 
 /* A message waiting to be sent. It owns everything that `message` points to. */
@@ -671,7 +671,10 @@ static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct
 
 enum {
 	INPUT_ROUNDS_MAX = 64, /* input_required results allowed per request */
-	LISTEN_RETRY_MS = 5000 /* delay before reopening subscriptions/listen */
+	/* The delay before subscriptions/listen is reopened doubles, from the first to a limit. */
+	LISTEN_RETRY_MS = 5000,
+	LISTEN_RETRY_MAX_MS = 60000,
+	LISTEN_UNKNOWN_RETRY_MAX_MS = 300000, /* after "Method not found" */
 };
 
 /* If the error response to initialize indicates an MCP 2026-07-28 server, switch to that version
@@ -984,8 +987,11 @@ static void client_sessionless_tick(struct mcp_client *c, int64_t now_ms)
 	const char *uri;
 	json_t *value;
 
-	if (c->state != CLIENT_READY || c->listen_unsupported || c->listen_handle != 0 ||
-	    now_ms < c->listen_due_ms)
+	if (c->state != CLIENT_READY || c->listen_handle != 0 || now_ms < c->listen_due_ms)
+		return;
+	/* A session on the same pipe brings the same notifications, and a server that handles one
+	 * request at a time would never read another. Over HTTP, a session may have no stream. */
+	if (c->probe == MCP_PROBE_STDIO && !c->sessionless)
 		return;
 	uris = json_array();
 	json_object_foreach (c->subscriptions, uri, value) {
@@ -1001,15 +1007,27 @@ static void client_sessionless_tick(struct mcp_client *c, int64_t now_ms)
 	    INT64_MAX);
 }
 
-/* Handle the end of the subscriptions/listen stream and mark the lists as stale. The stream is
- * reopened after a delay, unless the server returned an `error`. */
+/* Handle the end of the subscriptions/listen stream. `error` may be NULL. No refusal is final,
+ * because it may come from a proxy while the server is being deployed. */
 static void client_sessionless_handle_listen_end(struct mcp_client *c, int64_t now_ms,
                                                  const json_t *error)
 {
-	c->listen_unsupported = c->listen_unsupported || error != NULL;
+	const bool is_unknown = json_get_int(error, "code") == RPC_METHOD_NOT_FOUND;
+
+	if (c->listen_delay_ms == 0) /* change notifications may have been missed */
+		mcp_client_refresh_lists(c);
+	c->listen_delay_ms =
+	    backoff_next(c->listen_delay_ms, LISTEN_RETRY_MS,
+	                 is_unknown ? LISTEN_UNKNOWN_RETRY_MAX_MS : LISTEN_RETRY_MAX_MS);
 	c->listen_handle = 0;
-	c->listen_due_ms = now_ms + LISTEN_RETRY_MS;
-	mcp_client_refresh_lists(c); /* change notifications may have been missed */
+	c->listen_due_ms = now_ms + c->listen_delay_ms;
+}
+
+static void client_sessionless_handle_acknowledgment(struct mcp_client *c)
+{
+	if (c->listen_delay_ms != 0) /* the lists may have changed while there was no stream */
+		mcp_client_refresh_lists(c);
+	c->listen_delay_ms = 0;
 }
 
 /* --- Tasks ------------------------------------------------------------------------------------ */
@@ -1696,8 +1714,6 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 
 		complete_request(c, now_ms, r, NULL, error);
 	} else if (r->kind != REQUEST_CALL) {
-		c->listen_unsupported =
-		    c->listen_unsupported || (not_executed && r->kind == REQUEST_LISTEN);
 		complete_request(c, now_ms, r, NULL, NULL);
 	} else {
 		e = client_emit_event(c, CLIENT_EV_REQUEST_LOST, NULL);
@@ -2119,6 +2135,8 @@ static void handle_notification(struct mcp_client *c, int64_t now_ms, const stru
 
 	if (strcmp(m->method, "notifications/progress") == 0)
 		handle_progress(c, now_ms, m);
+	else if (strcmp(m->method, "notifications/subscriptions/acknowledged") == 0)
+		client_sessionless_handle_acknowledgment(c);
 	else if (strcmp(m->method, "notifications/message") == 0 && m->params != NULL)
 		(void)client_emit_event(c, CLIENT_EV_LOG, json_incref(m->params));
 	else if (strcmp(m->method, "notifications/resources/updated") == 0 && uri != NULL)

@@ -819,9 +819,12 @@ static void report_http_error(struct mcp_http *h, struct http_message *m, const 
 	                                      http_message_may_have_run(m));
 	const bool has_message =
 	    message != NULL && (m->status_code != 401 || http_message_response_has_id(m));
+	/* As a response, an overloaded server's error would say that it lacks the feature. */
+	const bool must_ask_again = !h->cluster && (m->is_discover || m->is_subscribe) &&
+	                            http_error_is_outage(m->status_code);
 	char reason[MCP_HTTP_REASON_MAX];
 
-	if (!unknown && has_message && m->id != NULL) {
+	if (!unknown && has_message && m->id != NULL && !must_ask_again) {
 		deliver_rpc_error(h, m, error);
 		return;
 	}
@@ -882,8 +885,17 @@ static void handle_success_response(struct mcp_http *h, struct http_message *m)
 	drop_message(h, m);
 }
 
+/* Whether the status of the standalone GET says that the server does not offer this stream. The
+ * specification asks for 405, but many servers respond as if the URL or the request were wrong. */
+static bool offers_no_stream(const struct mcp_http *h, unsigned code)
+{
+	const bool may_pass = code == 401 || code == 403 || http_error_is_outage(code);
+
+	return code == 405 || (code / 100 == 4 && !may_pass && !h->had_server_stream);
+}
+
 /* Handle the end of the standalone GET stream. With legacy SSE, this ends the session. Otherwise
- * reconnect, unless the server rejected the GET: many servers do not offer this stream. */
+ * reconnect, unless the server has no such stream. */
 static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
                                      const char *failure)
 {
@@ -904,7 +916,7 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 	           409) { /* a former client of the session still has the stream */
 		m->failed_attempts = m->failed_attempts > 0;
 		http_message_back_off(m, &h->random, h->now_ms, SSE_RETRY_DEFAULT_MS);
-	} else if (rejected) {
+	} else if (rejected && offers_no_stream(h, m->status_code)) {
 		drop_message(h, m);
 	} else {
 		if (m->status_code == 200 &&

@@ -65,6 +65,7 @@ void http_message_classify(struct http_message *m, const struct mcp_outgoing *me
 	    m->id != NULL && !m->sessionless && strcmp(rpc->method, "initialize") == 0;
 	m->is_tools_list = strcmp(rpc->method, "tools/list") == 0;
 	m->is_discover = strcmp(rpc->method, "server/discover") == 0;
+	m->is_subscribe = strcmp(rpc->method, "resources/subscribe") == 0;
 	m->is_listen = m->sessionless && strcmp(rpc->method, "subscriptions/listen") == 0;
 	m->is_mutating = (strcmp(rpc->method, "tools/call") == 0 || message->is_extension) &&
 	                 !message->read_only;

@@ -37,6 +37,7 @@ struct http_message {
 	bool is_mutating;      /* a mutating tool call */
 	bool is_tools_list;
 	bool is_discover;              /* server/discover */
+	bool is_subscribe;             /* resources/subscribe */
 	enum session_check_step check; /* the step that this request is, or 0 */
 	bool is_listen;                /* subscriptions/listen, which never completes */
 	bool sessionless;              /* MCP 2026-07-28: ends with its HTTP request */

@@ -763,9 +763,20 @@ TEST(sessionless_server_reports_changes_on_a_subscription)
 	assert_string_equal(drain_trace(&s), "");
 	mcp_client_tick(s.c, s.now_ms + 5000);
 	assert_non_null(strstr(drain_trace(&s), "subscriptions/listen"));
-	/* If the server rejects the subscription, the client does not retry. */
-	(void)server_sends(&s, VERSION_ERROR("6"));
-	mcp_client_tick(s.c, s.now_ms + 20000);
+	/* A refusal is not final, but doubles the delay. */
+	(void)server_sends(&s, VERSION_ERROR("7"));
+	mcp_client_tick(s.c, s.now_ms + 9999);
 	assert_null(strstr(drain_trace(&s), "subscriptions/listen"));
+	mcp_client_tick(s.c, s.now_ms + 10000);
+	assert_non_null(strstr(drain_trace(&s), "\"id\":8,\"method\":\"subscriptions/listen\""));
+	mcp_client_fail_request(s.c, s.now_ms, 8, "HTTP 503", true);
+	mcp_client_tick(s.c, s.now_ms + 20000);
+	assert_non_null(strstr(drain_trace(&s), "\"id\":9,\"method\":\"subscriptions/listen\""));
+	/* After a stream has been acknowledged, the delay is short again. */
+	(void)server_sends(
+	    &s, "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/subscriptions/acknowledged\"}");
+	mcp_client_fail_request(s.c, s.now_ms, 9, "why", false);
+	mcp_client_tick(s.c, s.now_ms + 5000);
+	assert_non_null(strstr(drain_trace(&s), "subscriptions/listen"));
 	fixture_close(&s);
 }

@@ -679,6 +679,42 @@ TEST(standalone_stream_resumes_from_last_event_id)
 	fixture_close(&s);
 }
 
+TEST(standalone_stream_is_given_up_only_if_the_server_has_none)
+{
+	static const struct {
+		unsigned code;
+		bool is_retried;
+	} cases[] = {{400, false}, {404, false}, {405, false}, {401, true},
+	             {403, true},  {408, true},  {429, true},  {503, true}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		struct fixture s;
+
+		fixture_open_with(&s, MCP_HTTP_STREAMABLE, false);
+		run_handshake(&s);
+		assert_string_equal(respond(&s, 3, cases[i].code, ""), "");
+		assert_int_equal(strstr(advance_ms(&s, 1000), "4: GET") != NULL,
+		                 cases[i].is_retried);
+		fixture_close(&s);
+	}
+}
+
+TEST(overloaded_server_does_not_answer_a_subscription)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)client_sends(
+	    &s,
+	    "{\"jsonrpc\":\"2.0\",\"id\":2,\"method\":\"resources/subscribe\",\"params\":{}}\n");
+	assert_string_equal(respond(&s, 4, 429, ""), "");
+	assert_non_null(strstr(advance_ms(&s, MCP_HTTP_RETRY_TIMEOUT_MS), "5: POST"));
+	assert_string_equal(
+	    respond(&s, 5, 429, "{\"id\":2,\"error\":{\"code\":-32000,\"message\":\"later\"}}"),
+	    "< loses 2 not_executed HTTP 429: later\n");
+	fixture_close(&s);
+}
+
 TEST(canceled_request_is_closed_after_a_delay)
 {
 	static const char cancelled[] =
