@@ -168,12 +168,12 @@ def test_unknown_methods(server):
         )
 
 
-def test_webhooks_are_refused(server):
-    """a webhook subscription does not reach the upstream, but a poll for events does"""
+def test_event_subscriptions_are_refused(server):
+    """a webhook subscription or an event stream does not reach the upstream, but a poll for events does"""
     with Gateway(up={"url": server.url}) as lab:
         alice = team.User(lab.serve("up").nodes[0], "alice")
         for client in (alice.at(path="/mcp/up"), alice.at(path="/mcp/up").initialize()):
-            for method in ("events/subscribe", "Events/Subscribe"):
+            for method in ("events/subscribe", "Events/Subscribe", "events/stream"):
                 error = sse.last_message(client.post(method))["error"]
                 assert "refuses webhook subscriptions" in error["message"]
                 assert server.times(method) == 0

@@ -299,10 +299,11 @@ static bool may_pass_through(const struct provider *upstream, const char *method
 }
 
 /* The upstream would deliver a webhook (MCP Events) directly, past the rules, the policy hook and
- * the audit log, and would not learn that its user has lost access. */
-static bool subscribes_webhook(const char *method)
+ * the audit log, and would not learn that its user has lost access. The events of a stream would be
+ * dropped, like all unknown notifications. */
+static bool subscribes_to_events(const char *method)
 {
-	static const char *const subscribing[] = {"events/subscribe"};
+	static const char *const subscribing[] = {"events/subscribe", "events/stream"};
 
 	return starts_with_any(method, subscribing, COUNT(subscribing));
 }
@@ -340,10 +341,10 @@ static struct resolution resolve_method(const struct gateway *gw, const struct c
 		    upstream_set_awaits_handshake(gw->config.upstreams, endpoint_name(client));
 	} else if (strcmp(method, "subscriptions/listen") == 0) {
 		result.provisional = catalog_view_is_provisional(view, CATALOG_RESOURCE);
-	} else if (subscribes_webhook(method)) {
+	} else if (subscribes_to_events(method)) {
 		result = failure(RPC_METHOD_NOT_FOUND,
-		                 "Method not found: this gateway refuses webhook subscriptions, "
-		                 "which would outlive your access. Poll for events instead");
+		                 "Method not found: this gateway refuses webhook subscriptions "
+		                 "and event streams. Poll for events instead");
 	} else if (upstream != NULL && may_pass_through(upstream, method)) {
 		result.entry = upstream_unlisted_entry(upstream, CATALOG_METHOD, method, false);
 	}
