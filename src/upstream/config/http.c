@@ -146,8 +146,9 @@ static enum status expand_option(struct upstream_config *config, const char *nam
                                  char *reason)
 {
 	const size_t n = json_is_array(value) ? json_array_size(value) : 1;
-	const bool is_credential =
-	    strcmp(name, "clientId") == 0 || strcmp(name, "clientSecret") == 0;
+	const bool is_credential = strcmp(name, "clientId") == 0 ||
+	                           strcmp(name, "clientSecret") == 0 ||
+	                           strcmp(name, "client_assertion") == 0;
 	enum status st = ST_OK;
 
 	for (size_t i = 0; i < n && st == ST_OK; i++) {
@@ -237,6 +238,15 @@ bool upstream_config_requires_login(const json_t *entry)
 	return oauth != NULL && !json_is_false(oauth) && !has_client_credentials(oauth);
 }
 
+/* A client authenticates with a secret, an assertion (RFC 7523, 2.2) or a certificate (RFC 8705).
+ */
+static bool can_authenticate(const struct credentials_config *auth)
+{
+	return json_opt_str(auth->oauth, "clientSecret") != NULL || auth->cert_file != NULL ||
+	       json_opt_str(json_object_get(auth->oauth, "tokenParams"), "client_assertion") !=
+	           NULL;
+}
+
 static enum status read_oauth(struct upstream_config *config, json_t *oauth, char *reason)
 {
 	struct credentials_config *auth = credentials_config(config->credentials);
@@ -248,10 +258,10 @@ static enum status read_oauth(struct upstream_config *config, json_t *oauth, cha
 		return ST_OK;
 	st = read_options(config, oauth, OAUTH_CLIENT_CREDENTIALS, &auth->oauth, reason);
 	if (st == ST_OK &&
-	    (json_opt_str(auth->oauth, "clientId") == NULL ||
-	     (json_opt_str(auth->oauth, "clientSecret") == NULL && auth->cert_file == NULL)))
+	    (json_opt_str(auth->oauth, "clientId") == NULL || !can_authenticate(auth)))
 		return upstream_config_error(
-		    reason, "\"oauth\" requires a valid tokenUrl, clientId and clientSecret", "");
+		    reason, "\"oauth\" requires a valid tokenUrl, clientId and clientSecret",
+		    ", or instead of the secret a client_assertion in tokenParams");
 	return st;
 }
 

@@ -267,6 +267,13 @@ static void take_option(json_t *options, const json_t *next, const char *name)
 		(void)json_object_set(options, name, json_object_get(next, name));
 }
 
+/* Of the parameters, only client_assertion can have changed. */
+static void take_proof(json_t *options, const json_t *next)
+{
+	take_option(options, next, "clientSecret");
+	take_option(options, next, "tokenParams");
+}
+
 static void take_http_credentials(struct upstream_config *config, struct upstream_config *next)
 {
 	struct credentials_config *auth = credentials_config(config->credentials);
@@ -274,11 +281,11 @@ static void take_http_credentials(struct upstream_config *config, struct upstrea
 
 	swap_texts(&auth->headers, &next_auth->headers);
 	take_option(auth->oauth, next_auth->oauth, "clientId");
-	take_option(auth->oauth, next_auth->oauth, "clientSecret");
+	take_proof(auth->oauth, next_auth->oauth);
 	/* Users' grants belong to one client. */
 	if (json_equal(json_object_get(config->login, "clientId"),
 	               json_object_get(next->login, "clientId")) == 1)
-		take_option(config->login, next->login, "clientSecret");
+		take_proof(config->login, next->login);
 }
 
 /* Put the result of reread_files() in force. Returns the errors of upstream_config_parse(). */
