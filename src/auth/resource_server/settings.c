@@ -105,7 +105,7 @@ const char *resource_server_settings_check(const struct resource_server_settings
 	if (s->issuer[0] == '\0')
 		return s->resource[0] == '\0' && s->audience[0] == '\0' && s->jwks_uri[0] == '\0' &&
 		               s->ca_file[0] == '\0' && s->required_scopes[0] == '\0' &&
-		               s->scopes[0] == '\0'
+		               s->scopes[0] == '\0' && !s->keep_sign_in
 		           ? NULL
 		           : "OAuth settings are present, but oauth_issuer is not set, so no token "
 		             "would be checked: set oauth_issuer or remove the other oauth_ "

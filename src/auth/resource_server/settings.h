@@ -29,6 +29,7 @@ struct resource_server_settings {
 	int64_t jwks_refresh_interval_ms;
 	bool allow_missing_audience; /* without "aud", accept a client that is in audience */
 	bool allow_http_jwks;        /* keys may be fetched over plain HTTP from any host */
+	bool keep_sign_in;           /* tokens are for programs, and people log in at the gateway */
 };
 
 /* Check the settings. Returns NULL if they are valid, or a static message that names the setting

@@ -98,6 +98,10 @@ bool owner_has_lost_access(struct gateway *gw, const struct caller *owner, const
 	/* The cluster has no list of a user's JWTs, so the latest one stands for all. */
 	if (owner->encoded != NULL && owner->identity.login_id == NULL)
 		return !credential_may_grant(gw, principal, owner->encoded, upstream);
-	return gw->config.oauth == NULL && gw->config.account_url != NULL &&
+	/* An instance that has served only subscriptions does not know its kind of credential. */
+	if (gw->config.jwt_use == JWT_FOR_PROGRAMS && owner->encoded == NULL &&
+	    auth_find_provider_user(gw, owner->identity.user) == NULL)
+		return false;
+	return gw->config.jwt_use != JWT_FOR_EVERYONE && gw->config.account_url != NULL &&
 	       !any_login_may_grant(gw, owner, upstream);
 }

@@ -284,7 +284,7 @@ static enum auth_result verify_credential(struct authentication *a, struct http_
 	if (config->api_keys && api_key_parse(credential.at, credential.len, id))
 		return auth_verify_api_key(a, credential, id);
 	/* Logins from before oauth_issuer was set would bypass oauth_required_scopes. */
-	if (config->account_url != NULL && config->oauth == NULL &&
+	if (config->account_url != NULL && config->jwt_use != JWT_FOR_EVERYONE &&
 	    login_token_parse(credential.at, credential.len, &token))
 		return verify_login_token(a, &token);
 	if (config->oauth != NULL)

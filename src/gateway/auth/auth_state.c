@@ -29,12 +29,13 @@ struct auth_state {
 	struct table_mirror logins;
 	struct table_mirror provider_users;
 	struct table_mirror last_uses;
-	json_t *keys_by_user;     /* see index_row() */
-	json_t *logins_by_user;   /* likewise */
-	json_t *blocks_by_user;   /* likewise */
-	json_t *accounts_by_user; /* likewise, for provider_users */
-	json_t *blocked_accounts; /* see find_blocked_accounts(); NULL if it is out of date */
-	bool must_recheck;        /* the update in progress may end an open request */
+	json_t *keys_by_user;          /* see index_row() */
+	json_t *logins_by_user;        /* likewise */
+	json_t *blocks_by_user;        /* likewise */
+	json_t *accounts_by_user;      /* likewise, for provider_users */
+	json_t *accounts_by_principal; /* the same rows, by their owner */
+	json_t *blocked_accounts;      /* see find_blocked_accounts(); NULL if it is out of date */
+	bool must_recheck;             /* the update in progress may end an open request */
 	json_t *issued;      /* the records of all keys that `keys` has held, as strings by ID */
 	bool blocks_changed; /* see auth_take_block_change() */
 	struct queue open;   /* authenticated requests that have an identity */
@@ -272,6 +273,31 @@ static bool is_name_of_key_holder(const struct authentication *a)
 	       auth_find_provider_user(a->gateway, caller->user) == NULL;
 }
 
+/* Return why a program's JWT could be mistaken for someone else, or NULL. A provider may let a
+ * client's ID equal a person's name or subject (RFC 9068, 5). The name would give the program that
+ * person's rules and secrets, and the subject their sessions and instances. */
+static const char *find_program_conflict(const struct authentication *a)
+{
+	const struct gateway *gw = a->gateway;
+	const char *name = a->caller.identity.user;
+	const char *ignored;
+
+	if (gw->config.jwt_use != JWT_FOR_PROGRAMS || !is_from_jwt(&a->caller.identity))
+		return NULL;
+	if (find_rows(gw->auth->accounts_by_user, name) != NULL ||
+	    find_rows(gw->auth->accounts_by_principal, a->caller.principal) != NULL)
+		return "the token has the name or subject of a person: people must sign in, and a "
+		       "program needs a client of its own at the provider";
+	if (gw->config.admit(gw, &(struct user_identity){.user = name}, name, &ignored) == ST_OK)
+		return "the token has a name that signIn or oidc_allow reserves for a person: "
+		       "rename "
+		       "the program, or take it out of the groups that may sign in";
+	if (find_rows(gw->auth->keys_by_user, name) != NULL)
+		return "the token has the name of the holder of an API key: revoke those keys, or "
+		       "rename the program";
+	return NULL;
+}
+
 /* Return a new object whose keys are the blocked principals. */
 static json_t *find_blocked_accounts(const struct gateway *gw)
 {
@@ -332,6 +358,7 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 	const struct user_identity caller = a->caller.identity;
 	const int64_t now_ms = frontend_agreed_wall_ms(a->gateway->frontend);
 	const bool needs_lost_logins = caller.login_id != NULL && s->logins.lost;
+	const char *conflict;
 	enum auth_lapse lapse;
 
 	if (s->keys.lost || s->blocks.lost || s->provider_users.lost || needs_lost_logins) {
@@ -350,6 +377,11 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 	if (caller.login_id != NULL &&
 	    table_mirror_find(&s->logins, caller.login_id, now_ms) == NULL) {
 		a->reason = "the login has been revoked or has ended";
+		return LAPSE_REVOKED;
+	}
+	conflict = find_program_conflict(a);
+	if (conflict != NULL) {
+		a->reason = conflict;
 		return LAPSE_REVOKED;
 	}
 	if (is_name_taken(a)) {
@@ -653,6 +685,10 @@ static bool on_provider_user_row(struct table_mirror *users, const struct table_
 	if (!json_equal(json_object_get(before, "principal"), json_object_get(after, "principal")))
 		s->must_recheck = true;
 	index_name(s->accounts_by_user, old, row);
+	if (old != NULL)
+		index_row(s->accounts_by_principal, json_get_str(before, "principal"), old, false);
+	if (row != NULL)
+		index_row(s->accounts_by_principal, json_get_str(after, "principal"), row, true);
 	return true;
 }
 
@@ -676,6 +712,7 @@ void auth_state_open(struct gateway *gw)
 	s->logins_by_user = json_object();
 	s->blocks_by_user = json_object();
 	s->accounts_by_user = json_object();
+	s->accounts_by_principal = json_object();
 	last_use_init(&s->uses, gw->frontend, &last_use_table);
 	last_use_init(&s->key_uses, gw->frontend, &key_uses_table);
 	queue_init(&s->open);
@@ -724,6 +761,7 @@ void auth_state_free(struct auth_state *s)
 	json_decref(s->logins_by_user);
 	json_decref(s->blocks_by_user);
 	json_decref(s->accounts_by_user);
+	json_decref(s->accounts_by_principal);
 	last_use_close(&s->uses);
 	last_use_close(&s->key_uses);
 	json_decref(s->blocked_accounts);

@@ -22,6 +22,14 @@ struct trace_config;
 struct upstream_set;
 struct user_identity;
 
+/* Who presents the access tokens of oauth_issuer. */
+enum jwt_use {
+	JWT_UNUSED,
+	JWT_FOR_EVERYONE, /* clients log in at that issuer, and the gateway's logins are not valid
+	                   */
+	JWT_FOR_PROGRAMS, /* people log in at the gateway, and no JWT may stand for one of them */
+};
+
 /* Gateway configuration. All pointers are borrowed and must outlive the gateway. */
 struct gateway_config {
 	struct catalog *catalog;
@@ -32,6 +40,7 @@ struct gateway_config {
 	const char *data_dir;           /* for gateway/revision/files.h; NULL without revisions */
 	bool files_seed_only;           /* ignore edits of both files once a revision exists */
 	struct resource_server *oauth;  /* verifies OAuth access tokens, or NULL */
+	enum jwt_use jwt_use;           /* JWT_UNUSED if oauth is NULL */
 	const char *account_url;        /* external base URL if sign-in is on, or NULL */
 	bool oauth_shares_names; /* access tokens have the issuer and user claim of sign-in */
 	bool allow_anonymous;    /* accept remote clients even if no token is configured */

@@ -1,5 +1,5 @@
 // An identity provider for the lab tests: oidc-provider with dynamic registration, PKCE, refresh tokens and JWT
-// access tokens for any resource. Every user is logged in without a password.
+// access tokens for any resource. Every user is logged in without a password. The client "nightly-report" is a program.
 // Usage: identity_provider.mjs [CERTIFICATE KEY], which selects HTTPS. Prints {"issuer": URL}, then answers each JSON
 // line on stdin with one line that has the current state:
 //   {"rotate": true}              sign with a new key, and publish it along with the previous ones
@@ -34,10 +34,12 @@ const adapter = (model) => ({
 function configure() {
   provider = new Provider(issuer, {
     adapter,
+    clients: [{ client_id: "nightly-report", client_secret: "secret-of-the-program", grant_types: ["client_credentials"], response_types: [] }],
     jwks: { keys },
     cookies: { keys: ["test"] },
     scopes: ["openid", "offline_access", "mcp"],
     features: {
+      clientCredentials: { enabled: true },
       devInteractions: { enabled: false },
       registration: { enabled: true },
       resourceIndicators: {

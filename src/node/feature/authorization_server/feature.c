@@ -49,7 +49,7 @@ static bool admit_if_enabled(struct frontend *f, uint64_t connection, const stru
 {
 	static const char text[] =
 	    "Not found: erlmcp is an authorization server only if account_url "
-	    "is set and oauth_issuer is not.\n";
+	    "is set, and oauth_issuer is either unset or combined with oauth_keep_sign_in.\n";
 
 	(void)head;
 	if (!get_server()->enabled)
@@ -189,7 +189,8 @@ static void validate_clients_file(json_t *list, const struct node_config *config
 		config_problems_add(&problems, PROBLEM_ERROR, 0, cause);
 }
 
-/* With oauth_issuer, clients keep logging in there, so that oauth_required_scopes holds for all. */
+/* If JWTs are for everyone, clients log in at oauth_issuer, so that oauth_required_scopes holds for
+ * all. */
 static enum status start_authorization(struct feature_context *self)
 {
 	static const struct frontend_service_ops ops = {
@@ -200,7 +201,7 @@ static enum status start_authorization(struct feature_context *self)
 	const char *base = sign_in_base_url();
 	const char *cause = NULL;
 
-	if (base == NULL || gateway->oauth != NULL)
+	if (base == NULL || gateway->jwt_use == JWT_FOR_EVERYONE)
 		return ST_OK;
 	if (settings->clients_file[0] != '\0')
 		server->clients.configured = client_directory_load(settings->clients_file, &cause);

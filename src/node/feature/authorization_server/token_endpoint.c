@@ -278,7 +278,8 @@ static bool find_denial(struct gateway *gw, const char *id, const struct table_r
 	auth.caller.identity.login_id = id;
 	known = known && auth.caller.identity.user != NULL &&
 	        auth_find_lapse(&auth) != LAPSE_UNVERIFIABLE;
-	*ret_reason = gw->config.oauth != NULL ? "clients now log in at oauth_issuer" : auth.reason;
+	*ret_reason = gw->config.jwt_use == JWT_FOR_EVERYONE ? "clients now log in at oauth_issuer"
+	                                                     : auth.reason;
 	auth_release(&auth);
 	return known;
 }

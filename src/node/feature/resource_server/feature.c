@@ -18,6 +18,9 @@ static const struct config_key keys[] = {
 	{ .name = "oauth_resource", .type = CONFIG_STRING, .offset = FIELD(resource),
 	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_RESOURCE",
 	  .help = "Public URL of the MCP endpoint, such as https://mcp.example.com/mcp. Clients request tokens for this URL, and it is the audience that tokens must have. Required with oauth_issuer, and must be the same on all members." },
+	{ .name = "oauth_keep_sign_in", .type = CONFIG_BOOL, .offset = FIELD(keep_sign_in),
+	  .default_value = "false", .env = "ERLMCP_OAUTH_KEEP_SIGN_IN",
+	  .help = "If true, people's MCP clients keep logging in at account_url, and the tokens of oauth_issuer are accepted for programs (doc/guides/authentication.md). A token with the name or subject of a person is rejected. If false, all clients log in at oauth_issuer." },
 	{ .name = "oauth_audience", .type = CONFIG_STRING, .offset = FIELD(audience),
 	  .max = OAUTH_SETTING_MAX, .env = "ERLMCP_OAUTH_AUDIENCE",
 	  .help = "Comma-separated audiences that are accepted in addition to oauth_resource, for providers that do not copy the resource parameter (RFC 8707) into the aud claim. Default: none." },
@@ -91,6 +94,7 @@ static enum status start_oauth(struct feature_context *self)
 	if (settings->issuer[0] == '\0')
 		return ST_OK;
 	host->gateway_config.protected_resource = settings;
+	host->gateway_config.jwt_use = settings->keep_sign_in ? JWT_FOR_PROGRAMS : JWT_FOR_EVERYONE;
 	st = resource_server_new(settings, host->config->data_dir, &host->gateway_config.oauth);
 	if (st == ST_INVALID)
 		log_line(host->log, LOG_ERROR,

@@ -405,7 +405,7 @@ static const char *find_principal(const struct completion *completion, const jso
 	if (owner == NULL)
 		return NULL;
 	if (strcmp(owner, user->alias) == 0)
-		return gw->config.oauth == NULL ? user->alias : user->principal;
+		return gw->config.jwt_use == JWT_FOR_EVERYONE ? user->principal : user->alias;
 	if (strcmp(owner, user->principal) == 0 ||
 	    (sign_in_user_succeeds(sign_in_settings(), idp_allow_list(gw), user, stored) &&
 	     !auth_is_former_name(gw, stored)))

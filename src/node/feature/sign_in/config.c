@@ -38,6 +38,8 @@ int64_t sign_in_login_max_age_ms(void)
 const char *sign_in_claim_mismatch(const struct node_config *config,
                                    const struct sign_in_settings *settings)
 {
+	if (config_get_bool(config, "oauth_keep_sign_in")) /* programs have names of their own */
+		return NULL;
 	if (settings->issuer[0] == '\0' || config_get_text(config, "oauth_issuer")[0] == '\0' ||
 	    strcmp(config_get_text(config, "oauth_user_claim"), settings->user_claim) == 0)
 		return NULL;

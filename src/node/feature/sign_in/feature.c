@@ -69,6 +69,9 @@ static const char *check_settings(const void *values)
 static const char *find_problem(const struct node_config *config,
                                 const struct sign_in_settings *settings)
 {
+	if (settings->account_url[0] == '\0' && config_get_bool(config, "oauth_keep_sign_in"))
+		return "oauth_keep_sign_in is set, but sign-in is off: set account_url and "
+		       "oidc_issuer, or remove oauth_keep_sign_in";
 	if (settings->account_url[0] == '\0')
 		return NULL;
 	if (config_get_text(config, "secrets_key_file")[0] == '\0')
