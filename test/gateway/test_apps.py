@@ -263,11 +263,8 @@ def test_listed_page_closes_other_tools():
         listener.call("map_show", publish=PAGE)
         methods = (message.get("method") for message in sse.messages(stream, WAIT_TIMEOUT_S))
         assert "notifications/tools/list_changed" in methods
-        for client in listener, alice, alice.at(path="/mcp/both"):
-            assert visibilities(client) == {
-                "crm_hidden": [],
-                "crm_kept": ["model"],
-                "crm_write": ["model"],
-                "map_show": None,
-            }
+        closed = {"crm_kept": ["model"], "crm_write": ["model"], "map_show": None}
+        assert visibilities(listener) == closed | {"crm_hidden": []}
+        assert visibilities(alice) == closed
+        assert visibilities(alice.at(path="/mcp/both")) == closed
         assert '"owner": "crm"' in json.dumps(alice.request("tools/list"))

@@ -313,6 +313,7 @@ static void enable_oauth(void)
 	assert_int_equal(
 	    resource_server_new(&oauth_settings, "/nonexistent", &fixture.gateway.config.oauth),
 	    ST_OK);
+	fixture.gateway.config.jwt_use = JWT_FOR_EVERYONE;
 }
 
 static void require_no_credentials(void)
