@@ -1,4 +1,4 @@
-"""Claude Code, Codex and Gemini CLI, each driven by a scripted model on loopback.
+"""Claude Code, Codex, Gemini CLI and Copilot CLI, each driven by a scripted model on loopback.
 
 The model does not respond until the test supplies the tool calls of its next turn, so one client
 process lives through all scenarios. Start an agent only in a network namespace.
@@ -350,4 +350,58 @@ class GeminiCli(Agent):
         )
 
 
-CLIENTS = [ClaudeCode, Codex, GeminiCli]
+class CopilotCli(Agent):
+    title, package = "Copilot CLI", "@github/copilot"
+
+    def configure(self, url, headers):
+        server = {"type": "http", "url": url, "headers": headers, "tools": ["*"]}
+        self.write_file("mcp.json", json.dumps({"mcpServers": {"team": server}}))
+        return (
+            [
+                native("@github/copilot-linux-*/copilot"),
+                "-p",
+                "Go.",
+                "--additional-mcp-config",
+                "@mcp.json",
+                "--allow-tool=team",
+                "--stream=off",
+            ],
+            {
+                "COPILOT_OFFLINE": "true",
+                "COPILOT_PROVIDER_BASE_URL": self.model.url,
+                "COPILOT_MODEL": "scripted",
+            },
+        )
+
+    def respond(self, _peer, _path, request):
+        if not request.get("tools"):
+            return "application/json", "{}"
+        results = sorted(
+            (message for message in request["messages"] if message["role"] == "tool"),
+            key=lambda message: message["tool_call_id"],
+        )
+        calls = self.next_calls(
+            [tool["function"]["name"] for tool in request["tools"]],
+            [message["content"] for message in results],
+        )
+        tool_calls = [
+            {
+                "id": call,
+                "type": "function",
+                "function": {"name": name, "arguments": json.dumps(arguments)},
+            }
+            for call, name, arguments in calls
+        ]
+        message = {"role": "assistant", "content": None, "tool_calls": tool_calls}
+        return "application/json", json.dumps(
+            {
+                "id": f"completion_{len(results)}",
+                "object": "chat.completion",
+                "created": 0,
+                "model": request["model"],
+                "choices": [{"index": 0, "message": message, "finish_reason": "tool_calls"}],
+            }
+        )
+
+
+CLIENTS = [ClaudeCode, Codex, GeminiCli, CopilotCli]

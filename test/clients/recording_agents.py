@@ -104,6 +104,12 @@ class GeminiCli(Recording, agents.GeminiCli):
         )
 
 
+class CopilotCli(Recording, agents.CopilotCli):
+    """Allows only a server named "team", and has no `definitions`, so it is not in CLIENTS."""
+
+    find_tool = agents.Agent.find_tool  # its names for MCP tools do not start with "mcp_"
+
+
 class AiSdk(Recording):
     """Pinned to a version that ignores SSE events without an `event` line."""
 

@@ -12,7 +12,7 @@ import pytest
 
 import guides
 import team
-from agents import Agent, ClaudeCode, Codex, GeminiCli
+from agents import Agent, ClaudeCode, Codex, CopilotCli, GeminiCli
 from client_logins import Terminal, log_in_gemini_cli
 from lab import WAIT_TIMEOUT_S, wait_until
 from real_providers import OidcProvider
@@ -37,8 +37,13 @@ CLIENTS = {
     "claude": ClaudeCode,
     "codex": Codex,
     "gemini": GeminiCli,
+    "copilot": CopilotCli,
     **({"opencode": Opencode} if shutil.which("opencode") else {}),
 }
+CASES = [
+    *((program, "Signing in") for program in CLIENTS if program != "copilot"),
+    *((program, "Using an API key") for program in CLIENTS),
+]
 
 
 @pytest.fixture(scope="module")
@@ -47,8 +52,7 @@ def site():
         yield deployment
 
 
-@pytest.mark.parametrize("section", ["Signing in", "Using an API key"])
-@pytest.mark.parametrize("program", CLIENTS)
+@pytest.mark.parametrize("program, section", CASES)
 def test_commands(site, program, section):
     """the documented commands connect the client"""
     commands = "".join(guides.blocks("guides/connecting.md", "sh", section))
@@ -80,10 +84,11 @@ def test_commands(site, program, section):
             if browse and program == "gemini":
                 log_in_gemini_cli(agent, URL, browse)
         site.steps.clear()
-        # Codex's list does not connect.
-        with Terminal(agent, *agent.command) if program == "codex" else Terminal(
-            agent, "sh", "-c", f"{program} mcp list"
-        ):
+        # In Codex and Copilot CLI, `mcp list` does not connect.
+        connect = {"codex": agent.command, "copilot": ["sh", "-c", "copilot -p Go."]}.get(
+            program, ["sh", "-c", f"{program} mcp list"]
+        )
+        with Terminal(agent, *connect):
             wait_until(
                 lambda: any(step.startswith("POST /mcp 200 initialize") for step in site.steps),
                 WAIT_TIMEOUT_S,

@@ -1,4 +1,4 @@
-"""Claude Code, Codex and Gemini CLI keep working while nodes fail, restart and reload.
+"""Claude Code, Codex, Gemini CLI and Copilot CLI keep working while nodes fail, restart and reload.
 
 A run of all cases ends by comparing the results with the table in doc/reference/mcp.md, or with
 --write by replacing that table.

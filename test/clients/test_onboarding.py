@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from agents import CLIENTS, ClaudeCode, Codex
+from agents import ClaudeCode, Codex
 from client_logins import LOGINS
 from lab import THOROUGH, WAIT_TIMEOUT_S, Log, wait_until
 from real_providers import Glewlwyd, OidcProvider
@@ -52,7 +52,7 @@ def start(agent):
     [False, True] if THOROUGH else [False],
     ids=lambda killing: "kills" if killing else "calm",
 )
-@pytest.mark.parametrize("client", CLIENTS if THOROUGH else [Codex])
+@pytest.mark.parametrize("client", LOGINS if THOROUGH else [Codex])
 def test_from_url_to_call(site, client, killing):
     """a new user logs in, follows the link in the first result, and calls the upstream as themselves"""
     name = f"colleague{next(numbers)}"

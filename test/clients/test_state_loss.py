@@ -1,4 +1,4 @@
-"""The models of Claude Code, Codex and Gemini CLI learn that a server has lost its state."""
+"""The models of the coding agents learn that a server has lost its state."""
 
 import re
 

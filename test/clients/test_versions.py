@@ -12,7 +12,7 @@ import fabric
 import mcp
 from http_upstream import Handler, HttpUpstream
 from lab import Lab, wait_until
-from recording_agents import CLIENTS, STARTUP_TIMEOUT_S
+from recording_agents import CLIENTS, STARTUP_TIMEOUT_S, CopilotCli
 
 NEWEST = agents.HERE / "newest/node_modules"
 LOST = "state was lost"
@@ -57,7 +57,7 @@ def site():
         yield lab
 
 
-@pytest.mark.parametrize("client", CLIENTS)
+@pytest.mark.parametrize("client", [*CLIENTS, CopilotCli])
 def test_agent(site, monkeypatch, release, client):
     """the client connects, and its model learns of lost state from every kind of response"""
 
