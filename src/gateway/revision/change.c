@@ -1,7 +1,28 @@
-/* Peer messages are JSON objects with "type" and the change's "id". On every tick, the coordinator
- * sends each member a "poll", which keeps its check alive, and receives a "state". While that is
- * CHECK_MISSING, some polls carry the documents. An "end" saves the member the wait for its
- * timeout. Any message may therefore be lost. */
+/* A change must not be committed if a reachable member could not serve it, and must not silently
+ * undo a concurrent one. The node that receives it, the *coordinator*, moves it through phases:
+ *
+ *   NEW      The next tick starts a confirmed read of the current revision.
+ *   CONFIRM  Waits for that read. plan() then takes the revision as the change's *base*, and
+ *            decides which documents to replace. On to CHECK.
+ *   CHECK    This node and each reachable member check the documents, and start changed upstreams
+ *            on trial. On to REVIEW once all have passed and no other review is running.
+ *   REVIEW   A worker compares the rules with the tools and users (review.h). On to COMMIT, or back
+ *            to CHECK if the base has changed meanwhile. A dry run ends here.
+ *   COMMIT   Waits for a compare-and-set on the base. Back to NEW if another change came first.
+ *   ENDED    The outcome is known. Any phase can lead here.
+ *
+ * Invariant: what is committed was planned and reviewed against the revision that it replaces. The
+ * members check only once, which is enough because a concurrent change of the same document is a
+ * conflict. choose_policy() decides which checks apply.
+ *
+ * In CONFIRM and COMMIT, the store holds a pointer to the change, so only its callback can end it.
+ * A step never frees the change: it calls end_change() or fail(), and returns false. Each entry
+ * point finally calls finish_ended_changes(), which reports the outcome and frees the change.
+ *
+ * Peer messages are JSON objects with "type" and the change's "id". On every tick in CHECK, the
+ * coordinator sends each member a "poll", which keeps its check alive, and receives a "state".
+ * While that is CHECK_MISSING, some polls carry the documents. An "end" saves the member the wait
+ * for its timeout. Any message may therefore be lost. A member that stays silent is left out. */
 #include "gateway/revision/change.h"
 
 #include <inttypes.h>
@@ -43,7 +64,13 @@ enum {
 
 static const char *const part_names[REVISION_PARTS] = {"servers", "rules"};
 
-enum check_state { CHECK_MISSING, CHECK_RUNNING, CHECK_PASSED, CHECK_FAILED };
+/* The state of one node's check. The values are sent between nodes. */
+enum check_state {
+	CHECK_MISSING, /* not started; a member has yet to receive the documents */
+	CHECK_RUNNING, /* upstreams are on trial */
+	CHECK_PASSED,
+	CHECK_FAILED,
+};
 
 /* This node's check of a change. */
 struct check {
@@ -66,8 +93,19 @@ struct participant {
 	char progress[REVISION_PROGRESS_MAX]; /* see describe_progress() */
 };
 
-/* In PHASE_STORE, a callback of the store is pending, and only that may finish the change. */
-enum phase { PHASE_NEW, PHASE_STORE, PHASE_CHECK, PHASE_REVIEW };
+enum phase { PHASE_NEW, PHASE_CONFIRM, PHASE_CHECK, PHASE_REVIEW, PHASE_COMMIT, PHASE_ENDED };
+
+/* Which checks apply to a change. Its syntax is always checked on this node. */
+struct policy {
+	bool runs_trials;      /* on all reachable members */
+	bool protects_current; /* the replaced documents must be readable, and stay the same */
+	bool checks_bases;     /* the documents must not be outdated copies (base.h) */
+	bool rejects_mistakes; /* misspelled servers and ineffective rules */
+	bool rejects_lockout;  /* of most users */
+	bool rejects_literals; /* that would be stored unencrypted; otherwise they get a warning */
+	bool has_description;  /* its report lists the differences */
+	bool is_forced;        /* as the history and the audit log show it */
+};
 
 /* A change that this node coordinates. It owns all JSON values. */
 struct change {
@@ -79,13 +117,18 @@ struct change {
 	char message[REVISION_MESSAGE_MAX + 1];
 	revision_change_cb done;
 	void *arg;
+	struct policy policy;
 	enum phase phase;
-	bool is_planned;
-	bool is_canceled;
-	unsigned commits;
+	enum revision_change_outcome outcome; /* in PHASE_ENDED */
+	/* In PHASE_ENDED, as in struct revision_change_result. Before that, it is empty unless the
+	 * request is invalid. */
+	char error[NODE_NAME_MAX + CAUSE_MAX];
+	bool is_planned;  /* plan() has succeeded at least once */
+	bool is_canceled; /* it ends on the next tick on which the store is not in use */
+	unsigned commits; /* that another change has beaten */
 	int64_t deadline_us;
-	uint64_t base;
-	uint64_t fingerprint;
+	uint64_t base; /* number of the revision that it replaces, and after a commit of its own */
+	uint64_t fingerprint;             /* of the files that it replaces, if base is 0 */
 	json_t *replaced[REVISION_PARTS]; /* the parts of base; NULL if unreadable */
 	json_t *proposed[REVISION_PARTS]; /* NULL if a part stays */
 	struct check local;
@@ -122,6 +165,29 @@ static void send_message(struct gateway *gw, uint64_t process, json_t *message)
 	if (buf_status(&b) == ST_OK && !gw->closing)
 		(void)!frontend_peer_send(gw->frontend, process, (struct bytes_view){&type, 1},
 		                          (struct bytes_view){b.base, b.len});
+}
+
+static struct policy choose_policy(const struct revision_change *request)
+{
+	const bool is_careful = !request->force;
+	struct policy policy = {.runs_trials = is_careful,
+	                        .protects_current = is_careful,
+	                        .has_description = true,
+	                        .is_forced = request->force};
+
+	switch (request->kind) {
+	case CHANGE_KIND_APPLY:
+		policy.checks_bases = true;
+		policy.rejects_mistakes = is_careful;
+		policy.rejects_lockout = is_careful && !request->allow_lockout;
+		break;
+	case CHANGE_KIND_ROLLBACK: /* its rules have been in force before */
+		break;
+	case CHANGE_KIND_ADOPTION: /* no member serves anything else, and nobody reads a warning */
+		policy = (struct policy){.rejects_literals = true};
+		break;
+	}
+	return policy;
 }
 
 /* --- Checks on each member ------------------------------------------------------------------- */
@@ -255,7 +321,7 @@ static const char *audited_action(const struct revision_change *request)
 {
 	if (request->dry_run)
 		return "dry_run";
-	return request->rollback ? "rollback" : "apply";
+	return request->kind == CHANGE_KIND_ROLLBACK ? "rollback" : "apply";
 }
 
 static void audit_change(const struct change *change, const struct revision_change_result *result)
@@ -268,7 +334,7 @@ static void audit_change(const struct change *change, const struct revision_chan
 
 	buf_printf(&detail, "%srevision %" PRIu64,
 	           result->outcome == CHANGE_APPLIED ? "" : "based on ", result->number);
-	if (request->rollback)
+	if (request->kind == CHANGE_KIND_ROLLBACK)
 		buf_printf(&detail, ", back to %" PRIu64, request->target);
 	for (size_t part = 0; part < REVISION_PARTS; part++) {
 		if (request->parts[part] != NULL)
@@ -276,7 +342,7 @@ static void audit_change(const struct change *change, const struct revision_chan
 			           json_is_null(request->parts[part]) ? "no " : "",
 			           part_names[part]);
 	}
-	buf_printf(&detail, "%s%s", request->force && !request->from_file ? ", forced" : "",
+	buf_printf(&detail, "%s%s", change->policy.is_forced ? ", forced" : "",
 	           result->outcome == CHANGE_IDENTICAL ? ", unchanged" : "");
 	if (change->message[0] != '\0')
 		buf_printf(&detail, ": %s", change->message);
@@ -290,22 +356,21 @@ static void audit_change(const struct change *change, const struct revision_chan
 	                                       .outcome = succeeded ? CALL_OUTCOME_OK : failure});
 }
 
-static void finish(struct change *change, enum revision_change_outcome outcome, const char *error)
+/* Report the outcome of a change in PHASE_ENDED, and free it. */
+static void finish(struct change *change)
 {
 	const char *report = buf_text(&change->report);
 	const char *missed = buf_text(&change->missed);
 	const struct revision_change_result result = {
-	    .outcome = outcome,
+	    .outcome = change->outcome,
 	    .number = change->base,
-	    .error = error,
+	    .error = change->error,
 	    .report = report == NULL ? "warning: the report is too long\n" : report,
 	    .checked = change->checked,
 	    .fingerprint = change->fingerprint,
 	    .missed = missed == NULL ? "" : missed};
 
 	queue_remove(&change->link);
-	if (change->phase == PHASE_REVIEW)
-		revision_preview_cancel(change->gw->revision_changes->review.preview);
 	upstream_trial_close(change->local.trial);
 	for (size_t i = 0; i < PARTICIPANTS_MAX && change->participants[i].process != 0; i++)
 		send_message(change->gw, change->participants[i].process,
@@ -324,22 +389,37 @@ static void finish(struct change *change, enum revision_change_outcome outcome, 
 	free(change);
 }
 
-/* Finish a change with an error of this node. Returns false, as every step does that has freed the
- * change. */
+static void finish_ended_changes(struct gateway *gw)
+{
+	QUEUE_EACH (struct change, change, &gw->revision_changes->changes, link) {
+		if (change->phase == PHASE_ENDED)
+			finish(change);
+	}
+}
+
+/* Returns false, as every step does that has ended the change. */
+static bool end_change(struct change *change, enum revision_change_outcome outcome)
+{
+	if (change->phase == PHASE_REVIEW)
+		revision_preview_cancel(change->gw->revision_changes->review.preview);
+	change->phase = PHASE_ENDED;
+	change->outcome = outcome;
+	return false;
+}
+
+/* End a change with an error of this node. Returns false. */
 PRINTF(3, 4)
 static bool fail(struct change *change, enum revision_change_outcome outcome, const char *format,
                  ...)
 {
-	char error[NODE_NAME_MAX + CAUSE_MAX];
-	const int len =
-	    snprintf(error, sizeof error, "%.*s: ", NODE_NAME_MAX, node_name(change->gw));
+	const int len = snprintf(change->error, sizeof change->error, "%.*s: ", NODE_NAME_MAX,
+	                         node_name(change->gw));
 	va_list args;
 
 	va_start(args, format);
-	(void)vsnprintf(error + len, sizeof error - (size_t)len, format, args);
+	(void)vsnprintf(change->error + len, sizeof change->error - (size_t)len, format, args);
 	va_end(args);
-	finish(change, outcome, error);
-	return false;
+	return end_change(change, outcome);
 }
 
 static void fail_unavailable(struct change *change, enum status st)
@@ -389,7 +469,7 @@ static bool check_bases(struct change *change)
 	const struct revision_change *request = &change->request;
 	char reason[REVISION_BASE_REASON_MAX];
 
-	for (enum revision_part part = 0; part < REVISION_PARTS && !request->rollback; part++) {
+	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
 		if (!revision_base_check(change->gw, part, &request->bases[part],
 		                         request->parts[part], reason, &change->missed))
 			return fail(change, CHANGE_CONFLICT, "%s", reason);
@@ -404,7 +484,7 @@ static bool restore_secrets(struct change *change, enum revision_part part, json
 	json_auto_t *current = NULL;
 	char reason[UPSTREAM_REASON_MAX] = "out of memory";
 
-	if (part == REVISION_SERVERS && !change->request.from_file)
+	if (part == REVISION_SERVERS && change->request.kind != CHANGE_KIND_ADOPTION)
 		current = revision_read_current(change->gw, part);
 	if (requested == NULL && change->base == 0)
 		requested = current; /* the node's own file becomes part of the first revision */
@@ -454,9 +534,9 @@ static bool plan_part(struct change *change, enum revision_part part, json_t *wa
 	const struct revision_change *request = &change->request;
 	const struct revision current = revision_current(change->gw);
 	json_t *document = revision_read_current(change->gw, part);
-	const bool is_overtaken =
-	    request->from_file || (change->is_planned && !request->force &&
-	                           !parts_equal(part, document, change->replaced[part]));
+	const bool has_changed = change->is_planned && change->policy.protects_current &&
+	                         !parts_equal(part, document, change->replaced[part]);
+	const bool is_overtaken = has_changed || request->kind == CHANGE_KIND_ADOPTION;
 
 	if (current.number == 0 && wanted == NULL)
 		wanted = document;
@@ -466,17 +546,18 @@ static bool plan_part(struct change *change, enum revision_part part, json_t *wa
 	json_decref(change->proposed[part]);
 	change->replaced[part] = document;
 	change->proposed[part] = json_incref(wanted);
-	if (wanted == NULL)
-		return current.number > 0 ||
-		       fail(change, CHANGE_REJECTED,
+	if (current.number == 0 && wanted == NULL)
+		return fail(change, CHANGE_REJECTED,
 		            "it has no valid %s for the first revision: add --%s FILE",
 		            part_names[part], part_names[part]);
-	if (is_overtaken && current.number > 0)
+	if (current.number == 0 || wanted == NULL)
+		return true;
+	if (is_overtaken)
 		return fail(change, CHANGE_CONFLICT,
 		            "revision %" PRIu64
 		            " has changed the %s in the meantime: see `erlmcp-admin history`",
 		            current.changed[part], part_names[part]);
-	if (document == NULL && current.number > 0 && !request->force)
+	if (document == NULL && change->policy.protects_current)
 		return fail(change, CHANGE_REJECTED,
 		            "cannot read the current %s: check secrets_key_file, or replace them "
 		            "with `erlmcp-admin apply --force`",
@@ -489,14 +570,15 @@ static bool plan(struct change *change)
 {
 	change->base = revision_current(change->gw).number;
 	/* It cannot tell what the change takes away, because it does not know what is in force. */
-	if (revision_withholds_files(change->gw) && !change->request.force)
+	if (revision_withholds_files(change->gw) && change->policy.protects_current)
 		return fail(
 		    change, CHANGE_REJECTED,
 		    "it has just joined, and does not know the servers and rules in force: run "
 		    "the command on an older member, or give both files and --force");
-	if (!check_condition(change) || !check_bases(change))
+	if (!check_condition(change) || (change->policy.checks_bases && !check_bases(change)))
 		return false;
-	if (change->request.rollback && !change->is_planned && !load_rollback_target(change))
+	if (change->request.kind == CHANGE_KIND_ROLLBACK && !change->is_planned &&
+	    !load_rollback_target(change))
 		return false;
 	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
 		json_auto_t *wanted = NULL;
@@ -509,10 +591,9 @@ static bool plan(struct change *change)
 		return fail(change, CHANGE_REJECTED,
 		            "the members' rules differ: add --rules FILE or --no-rules");
 	change->is_planned = true;
-	if (change->proposed[REVISION_SERVERS] != NULL || change->proposed[REVISION_RULES] != NULL)
-		return true;
-	finish(change, CHANGE_IDENTICAL, "");
-	return false;
+	if (change->proposed[REVISION_SERVERS] == NULL && change->proposed[REVISION_RULES] == NULL)
+		return end_change(change, CHANGE_IDENTICAL);
+	return true;
 }
 
 static bool check_exposure(struct change *change)
@@ -522,7 +603,7 @@ static bool check_exposure(struct change *change)
 	                       ? NULL
 	                       : upstream_document_find_literal(servers);
 
-	if (name != NULL && change->request.from_file)
+	if (name != NULL && change->policy.rejects_literals)
 		return fail(change, CHANGE_REJECTED,
 		            "upstream \"%s\" has literal values that would be stored unencrypted: "
 		            "use ${VARIABLES} or set secrets_key_file",
@@ -532,7 +613,7 @@ static bool check_exposure(struct change *change)
 		           "warning: the literal values of upstream \"%s\" are stored unencrypted, "
 		           "also in backups: use ${VARIABLES} or set secrets_key_file\n",
 		           name);
-	if (!change->request.force)
+	if (change->policy.runs_trials)
 		revision_preview_server_warnings(change->gw, servers, change->request.check_all,
 		                                 &change->report);
 	if (json_is_null(change->proposed[REVISION_RULES]))
@@ -549,7 +630,7 @@ static void on_committed(void *arg, enum status st, uint64_t number)
 
 	if (st == ST_OK) {
 		change->base = number;
-		finish(change, CHANGE_APPLIED, "");
+		end_change(change, CHANGE_APPLIED);
 	} else if (st == ST_REFUSED && ++change->commits < COMMITS_MAX && !change->gw->closing) {
 		change->phase = PHASE_NEW;
 	} else if (st == ST_REFUSED) {
@@ -563,6 +644,7 @@ static void on_committed(void *arg, enum status st, uint64_t number)
 	} else {
 		fail_unavailable(change, st);
 	}
+	finish_ended_changes(change->gw);
 }
 
 static void record_unusable_grants(struct change *change, const char *node, json_t *by_upstream)
@@ -609,7 +691,7 @@ static void describe_change(struct change *change, const struct buf *preview)
 	json_t *replaced = change->replaced[REVISION_SERVERS];
 
 	describe_unusable_grants(change);
-	if (change->request.rollback)
+	if (change->request.kind == CHANGE_KIND_ROLLBACK)
 		buf_printf(&change->report, "rollback from revision %" PRIu64 " to %" PRIu64 "\n",
 		           change->base, change->request.target);
 	if (servers != NULL)
@@ -623,11 +705,8 @@ static bool check_spelling(struct change *change)
 {
 	AUTO_BUF shown = buf_with_limit(REPORT_MAX);
 	const char *meant = NULL;
-	const char *typo =
-	    change->request.force || change->request.rollback
-	        ? NULL
-	        : revision_preview_find_typo(change->gw, change->local.trial,
-	                                     change->proposed[REVISION_RULES], &meant);
+	const char *typo = revision_preview_find_typo(change->gw, change->local.trial,
+	                                              change->proposed[REVISION_RULES], &meant);
 
 	if (typo == NULL)
 		return true;
@@ -639,7 +718,6 @@ static bool check_spelling(struct change *change)
 
 static bool check_review(struct change *change, struct review *review)
 {
-	const struct revision_change *request = &change->request;
 	const char *text = buf_text(&review->problem);
 	const char *summary = text != NULL ? text : "out of memory";
 
@@ -652,8 +730,7 @@ static bool check_review(struct change *change, struct review *review)
 	if (review->lockout == LOCKOUT_NONE)
 		return true;
 	/* Clients delete their tokens when a refresh is refused, so a rollback cannot undo this. */
-	if (review->lockout != LOCKOUT_SOME && !request->allow_lockout && !request->force &&
-	    !request->rollback)
+	if (review->lockout != LOCKOUT_SOME && change->policy.rejects_lockout)
 		return fail(change, CHANGE_REJECTED, "%s. If that is intended, add --allow-lockout",
 		            summary);
 	buf_printf(&change->report, "warning: %s\n", summary);
@@ -670,8 +747,9 @@ static void commit_proposal(struct change *change, uint64_t base)
 	    .message = change->message,
 	    .author = change->author,
 	    .via = change->via,
-	    .forced = change->request.force && !change->request.from_file,
-	    .rollback_to = change->request.rollback ? change->request.target : 0};
+	    .forced = change->policy.is_forced,
+	    .rollback_to =
+	        change->request.kind == CHANGE_KIND_ROLLBACK ? change->request.target : 0};
 
 	revision_commit(change->gw, &proposal, on_committed, change);
 }
@@ -716,10 +794,8 @@ static void on_files_adopted(void *arg, enum status st, uint64_t number)
 		commit_proposal(change, number);
 	else if (st == ST_INVALID) /* the files are too large, but what replaces them may not be */
 		commit_proposal(change, 0);
-	else if (st == ST_UNKNOWN) /* the change itself has certainly not been committed */
-		fail_unavailable(change, ST_FENCED);
-	else
-		on_committed(change, st, number);
+	else /* even with ST_UNKNOWN, the change itself has certainly not been committed */
+		on_committed(change, st == ST_UNKNOWN ? ST_FENCED : st, number);
 }
 
 /* Store the files as revision 1, so that the change can be rolled back. */
@@ -741,15 +817,15 @@ static void commit(struct change *change, struct review *review)
 	change->report.len = change->description_start;
 	if (!check_review(change, review))
 		return;
-	if (!change->request.force)
+	if (change->policy.runs_trials)
 		(void)json_object_set_new(change->checked, node_name(change->gw), json_true());
-	if (!change->request.from_file)
+	if (change->policy.has_description)
 		describe_change(change, &review->description);
 	if (change->request.dry_run) {
-		finish(change, CHANGE_APPLIED, "");
+		end_change(change, CHANGE_APPLIED);
 		return;
 	}
-	change->phase = PHASE_STORE;
+	change->phase = PHASE_COMMIT;
 	if (replaces_adoptable_files(change))
 		adopt_replaced_files(change);
 	else
@@ -779,7 +855,8 @@ static void commit_if_current(struct change *change, struct review *review)
 
 void revision_changes_on_reviewed(struct frontend_request *request)
 {
-	struct revision_changes *changes = gateway_of(request->frontend)->revision_changes;
+	struct gateway *gw = gateway_of(request->frontend);
+	struct revision_changes *changes = gw->revision_changes;
 	struct review review = changes->review;
 
 	frontend_reply(request, ST_OK, NULL);
@@ -791,18 +868,20 @@ void revision_changes_on_reviewed(struct frontend_request *request)
 		}
 	}
 	review_close(&review);
+	finish_ended_changes(gw);
 }
 
 static struct revision_preview *new_preview(const struct change *change)
 {
 	struct upstream_set *upstreams = change->gw->config.upstreams;
 	json_t *servers = change->proposed[REVISION_SERVERS];
-	const bool lacks_trial = change->request.force && servers != NULL && upstreams != NULL;
+	const bool lacks_trial =
+	    !change->policy.runs_trials && servers != NULL && upstreams != NULL;
 	struct upstream_trial *loaded = NULL;
 	struct revision_preview *preview;
 
 	/* This trial only loads the entries: it is closed before it can start anything. */
-	if (lacks_trial && !change->request.from_file)
+	if (lacks_trial && change->policy.has_description)
 		loaded = upstream_trial_start(upstreams, servers);
 	preview = revision_preview_new(change->gw, loaded != NULL ? loaded : change->local.trial,
 	                               change->proposed[REVISION_RULES]);
@@ -813,23 +892,22 @@ static struct revision_preview *new_preview(const struct change *change)
 /* While another review runs, the change stays in PHASE_CHECK. */
 static void start_review(struct change *change)
 {
-	const struct revision_change *request = &change->request;
 	struct review *review = &change->gw->revision_changes->review;
-	/* Files that are being adopted are already in effect. */
-	const bool may_be_ineffective = request->force || request->rollback || request->from_file;
 
-	if (review->preview != NULL || !check_spelling(change))
+	if (review->preview != NULL)
+		return;
+	if (change->policy.rejects_mistakes && !check_spelling(change))
 		return;
 	review->preview = new_preview(change);
 	if (review->preview == NULL) {
 		fail_unavailable(change, ST_NOMEM);
 		return;
 	}
-	review->lockout_input =
-	    lockout_collect(change->gw, change->replaced, change->proposed, request->oidc_allow);
+	review->lockout_input = lockout_collect(change->gw, change->replaced, change->proposed,
+	                                        change->request.oidc_allow);
 	review->checks_confinement =
-	    change->proposed[REVISION_RULES] != NULL && !may_be_ineffective;
-	review->wants_description = !request->from_file;
+	    change->proposed[REVISION_RULES] != NULL && change->policy.rejects_mistakes;
+	review->wants_description = change->policy.has_description;
 	change->phase = PHASE_REVIEW;
 	frontend_notify_node(change->gw->frontend, TO_NODE_REVIEW, (const void *)&review,
 	                     sizeof(struct review *));
@@ -899,21 +977,31 @@ static void report_progress(struct change *change)
 	change->request.on_progress(change->arg, text);
 }
 
+static void start_local_check(struct change *change)
+{
+	json_t *parts[REVISION_PARTS];
+
+	for (size_t part = 0; part < REVISION_PARTS; part++) {
+		/* A flaw in what this node already serves must not block a forced change. */
+		const bool is_exempt =
+		    !change->policy.runs_trials && change->request.parts[part] == NULL;
+
+		parts[part] = is_exempt ? NULL : change->proposed[part];
+	}
+	start_check(change->gw, &change->local, parts, change->policy.runs_trials);
+}
+
+static bool is_overdue(const struct change *change)
+{
+	return frontend_now_us(change->gw->frontend) > change->deadline_us;
+}
+
 static void advance_checks(struct change *change)
 {
-	const struct revision_change *request = &change->request;
-
 	if (change->local.state == CHECK_MISSING) {
-		json_t *parts[REVISION_PARTS];
-
 		if (!check_exposure(change))
 			return;
-		/* A flaw in what this node already serves must not block a forced change. */
-		for (size_t part = 0; part < REVISION_PARTS; part++)
-			parts[part] = request->force && request->parts[part] == NULL
-			                  ? NULL
-			                  : change->proposed[part];
-		start_check(change->gw, &change->local, parts, !request->force);
+		start_local_check(change);
 	}
 	if (change->local.state == CHECK_RUNNING) {
 		update_check(&change->local);
@@ -923,9 +1011,10 @@ static void advance_checks(struct change *change)
 	}
 	if (change->local.state == CHECK_FAILED)
 		fail(change, CHANGE_REJECTED, "%s", change->local.cause);
-	else if (request->force || (poll_members(change) && change->local.state == CHECK_PASSED))
+	else if (!change->policy.runs_trials ||
+	         (poll_members(change) && change->local.state == CHECK_PASSED))
 		start_review(change);
-	else if (frontend_now_us(change->gw->frontend) > change->deadline_us)
+	else if (is_overdue(change))
 		fail(change, CHANGE_UNAVAILABLE, "the members' checks took over %d s",
 		     REVISION_CHANGE_TIMEOUT_S);
 	else
@@ -946,33 +1035,55 @@ static void on_confirmed(void *arg, enum status st, uint64_t number)
 		     "with `erlmcp serve`, edit the files");
 	else if (plan(change) && !change->is_canceled)
 		advance_checks(change);
+	finish_ended_changes(change->gw);
 }
 
+static bool check_interruption(struct change *change)
+{
+	if (change->is_canceled)
+		return fail(change, CHANGE_UNAVAILABLE, "the command was interrupted");
+	if (change->gw->closing)
+		return fail(change, CHANGE_UNAVAILABLE, "it is stopping");
+	return true;
+}
+
+static void start_confirmation(struct change *change)
+{
+	if (change->error[0] != '\0') {
+		end_change(change, CHANGE_REJECTED);
+		return;
+	}
+	change->phase = PHASE_CONFIRM;
+	revision_confirm(change->gw, on_confirmed, change);
+}
+
+/* Called on every tick. */
 static void advance(struct change *change)
 {
-	if (change->phase == PHASE_STORE)
-		return;
-	if (change->gw->closing || change->is_canceled) {
-		fail(change, CHANGE_UNAVAILABLE, "%s",
-		     change->is_canceled ? "the command was interrupted" : "it is stopping");
-	} else if (change->local.state == CHECK_FAILED) {
-		finish(change, CHANGE_REJECTED, change->local.cause); /* request.invalid */
-	} else if (change->phase == PHASE_NEW) {
-		change->phase = PHASE_STORE;
-		revision_confirm(change->gw, on_confirmed, change);
-	} else if (change->phase == PHASE_REVIEW) {
-		if (frontend_now_us(change->gw->frontend) > change->deadline_us)
+	switch (change->phase) {
+	case PHASE_NEW:
+		if (check_interruption(change))
+			start_confirmation(change);
+		break;
+	case PHASE_CHECK:
+		if (check_interruption(change) && (is_plan_current(change) || plan(change)))
+			advance_checks(change);
+		break;
+	case PHASE_REVIEW: /* revision_changes_on_reviewed() continues it */
+		if (check_interruption(change) && is_overdue(change))
 			fail(change, CHANGE_UNAVAILABLE, "its checks took over %d s",
 			     REVISION_CHANGE_TIMEOUT_S);
-	} else if (is_plan_current(change) || plan(change)) {
-		advance_checks(change);
+		break;
+	case PHASE_CONFIRM: /* on_confirmed() does */
+	case PHASE_COMMIT:  /* on_committed() does */
+	case PHASE_ENDED:
+		break;
 	}
 }
 
 static void on_state(struct change *change, uint64_t from, json_t *message)
 {
 	struct participant *p = get_participant(change, from);
-	char error[NODE_NAME_MAX + CAUSE_MAX];
 	const char *node;
 	const char *cause;
 	int state;
@@ -987,8 +1098,8 @@ static void on_state(struct change *change, uint64_t from, json_t *message)
 	if (state == CHECK_PASSED)
 		(void)json_object_set_new(change->checked, node, json_true());
 	if (state == CHECK_FAILED) {
-		(void)snprintf(error, sizeof error, "%s: %s", node, cause);
-		finish(change, CHANGE_REJECTED, error);
+		(void)snprintf(change->error, sizeof change->error, "%s: %s", node, cause);
+		end_change(change, CHANGE_REJECTED);
 	}
 }
 
@@ -1001,23 +1112,23 @@ void revision_change_start(struct gateway *gw, const struct revision_change *req
 
 	*change = (struct change){
 	    .gw = gw, .request = *request, .done = done, .arg = arg, .checked = json_object()};
+	change->policy = choose_policy(request);
 	change->unusable_grants = json_object();
 	change->local.id = ++gw->revision_changes->last_id;
 	change->local.check_all = request->check_all;
 	change->deadline_us = frontend_now_us(gw->frontend) + REVISION_CHANGE_TIMEOUT_S * 1000000LL;
 	for (size_t part = 0; part < REVISION_PARTS; part++)
-		change->request.parts[part] =
-		    request->rollback ? NULL : json_incref(request->parts[part]);
+		change->request.parts[part] = request->kind == CHANGE_KIND_ROLLBACK
+		                                  ? NULL
+		                                  : json_incref(request->parts[part]);
 	(void)snprintf(change->author, sizeof change->author, "%s",
 	               request->author == NULL ? "" : request->author);
 	(void)snprintf(change->via, sizeof change->via, "%s", request->via);
 	(void)snprintf(change->message, sizeof change->message, "%s",
 	               request->message == NULL ? "" : request->message);
-	if (request->invalid != NULL) {
-		change->local.state = CHECK_FAILED;
-		(void)snprintf(change->local.cause, sizeof change->local.cause, "invalid input: %s",
+	if (request->invalid != NULL)
+		(void)snprintf(change->error, sizeof change->error, "invalid input: %s",
 		               request->invalid);
-	}
 	buf_init(&change->report, REPORT_MAX);
 	buf_init(&change->missed, REPORT_MAX);
 	queue_push(&gw->revision_changes->changes, &change->link);
@@ -1049,6 +1160,7 @@ void revision_changes_tick(struct gateway *gw)
 {
 	QUEUE_EACH (struct change, change, &gw->revision_changes->changes, link)
 		advance(change);
+	finish_ended_changes(gw);
 	QUEUE_EACH (struct check, check, &gw->revision_changes->checks, link) {
 		if (gw->closing || frontend_now_us(gw->frontend) - check->polled_us > SILENCE_US)
 			end_check(check);
@@ -1071,4 +1183,5 @@ void revision_changes_on_message(struct gateway *gw, uint64_t from, struct bytes
 		    (change->phase == PHASE_CHECK || change->phase == PHASE_REVIEW))
 			on_state(change, from, root);
 	}
+	finish_ended_changes(gw);
 }

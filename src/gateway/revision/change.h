@@ -25,24 +25,28 @@ enum {
 	REVISION_PROGRESS_MAX = 512,     /* bytes in a text for on_progress, with its NUL */
 };
 
+/* Where the documents of a change come from. */
+enum revision_change_kind {
+	CHANGE_KIND_APPLY,    /* an operator gives them */
+	CHANGE_KIND_ROLLBACK, /* they are those of the revision `target` */
+	/* They are the files that all members serve, and become the first revision (files.h). This
+	 * fails if another one came first, and literal secrets need a secrets key. */
+	CHANGE_KIND_ADOPTION,
+};
+
 /* A request to change the configuration. */
 struct revision_change {
+	enum revision_change_kind kind;
 	/* The new documents; JSON null means no such file. NULL keeps the current one, which before
 	 * the first revision is what this node serves. The servers may contain masks
 	 * (upstream/config/secret_mask.h). */
 	json_t *parts[REVISION_PARTS];
 	struct revision_base
 	    bases[REVISION_PARTS]; /* taken from the parts; checked even with force */
-	bool check_all; /* check and commit the given parts as if all of their contents were new */
-	/* Take the parts from the revision `target` instead, or from the previous one if it is 0.
-	 */
-	bool rollback;
-	uint64_t target;
-	bool force;   /* check only the syntax, and only on this node */
-	bool dry_run; /* check and describe the change, without committing it */
-	/* The change adopts the members' files as the first revision. It fails if there already is
-	 * one, and literal secrets need a secrets key. */
-	bool from_file;
+	bool check_all;  /* check and commit the given parts as if all of their contents were new */
+	uint64_t target; /* of a rollback; 0 for the previous revision */
+	bool force;      /* check only the syntax, and only on this node */
+	bool dry_run;    /* check and describe the change, without committing it */
 	/* If is_conditional, the current revision must be if_revision, where 0 means none. Unless
 	 * it is 0, if_fingerprint must also be what a dry run on this node has returned. */
 	bool is_conditional;

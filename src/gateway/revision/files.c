@@ -287,7 +287,6 @@ static bool start_adoption(struct revision_files *files, struct revision_change 
 {
 	if (files->adopting || files->polled_us < files->next_adoption_us)
 		return false;
-	change->from_file = true;
 	change->via = "file";
 	change->author = files->members.names[files->members.self];
 	revision_change_start(files->gw, change, on_adoption_done, files);
@@ -330,7 +329,7 @@ static struct files_report report_files(struct revision_files *files)
 
 static void adopt_files(struct revision_files *files, struct buf *status)
 {
-	struct revision_change change = {.force = true}; /* no member serves anything else */
+	struct revision_change change = {.kind = CHANGE_KIND_ADOPTION};
 	struct files_report own;
 
 	buf_printf(status, ", which are not adopted as a revision yet");

@@ -164,9 +164,9 @@ void revisions_on_request(struct frontend_request *message)
 	const char *action = json_get_str(request, "action");
 	char via[NODE_NAME_MAX + 16] = "control socket";
 	struct revision_change change = {
+	    .kind = strcmp(action, "rollback") == 0 ? CHANGE_KIND_ROLLBACK : CHANGE_KIND_APPLY,
 	    .parts = {json_object_get(request, "servers"), json_object_get(request, "rules")},
 	    .check_all = json_get_bool(request, "check_all"),
-	    .rollback = strcmp(action, "rollback") == 0,
 	    .target = (uint64_t)json_get_int(request, "target"),
 	    .force = json_get_bool(request, "force"),
 	    .allow_lockout = json_get_bool(request, "allow_lockout"),
@@ -194,7 +194,7 @@ void revisions_on_request(struct frontend_request *message)
 		change.invalid = "--message must be one line of at most 200 bytes";
 		change.message = NULL;
 	}
-	if (!change.rollback && strcmp(action, "apply") != 0)
+	if (change.kind != CHANGE_KIND_ROLLBACK && strcmp(action, "apply") != 0)
 		change.invalid = "the request is malformed";
 	message->on_cancel = cancel_change;
 	if (strcmp(action, "history") == 0 || strcmp(action, "show") == 0 ||
