@@ -18,11 +18,11 @@ void instance_start_call(struct instance *inst, struct call *call);
 /* Cancel a call started with instance_start_call() and free its upstream state. No result is
  * delivered for it. */
 void instance_cancel_call(struct call *call);
-/* Queue the call's JSON-RPC request for the upstream, with a new ID and deadline. Returns false if
- * its headers cannot be written. */
+/* Queue the call's JSON-RPC request for the upstream, with a new ID and deadline, or leave the call
+ * waiting if it cannot be sent yet. Returns false if its headers cannot be written. */
 CHECKED bool upstream_call_send(struct upstream_call *pending);
-/* Send or end the oldest call that waits for a session (remote_session.h) or an abandoned call.
- * Returns false if it keeps waiting, or if there is none. inst->processing must be set. */
+/* Send or end the oldest call that upstream_call_send() has left waiting. Returns false if it keeps
+ * waiting, or if there is none. inst->processing must be set. */
 bool instance_resolve_waiting_call(struct instance *inst);
 
 /* Fail a call that received no upstream response, and free pending. The client receives reason,
