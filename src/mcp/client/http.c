@@ -1,3 +1,31 @@
+/* Every outgoing message stays in h->messages until it has ended, and is sent in one or more
+ * *attempts*, each an HTTP request. The standalone GET stream is a message too. The phases are:
+ *
+ *   QUEUED     To IN_FLIGHT when it is due, and no handshake message is ahead of it.
+ *   IN_FLIGHT  To DONE when its JSON-RPC response arrives or it is canceled. If the attempt ends
+ *              first, the retry policy returns it to QUEUED, holds it, fails it, or drops it
+ *              because it needs no response.
+ *   HELD       Its error may mean that the session is lost. A session check (session_check.h)
+ *              either closes the transport, or releases the message to finish_attempt().
+ *   CANCELING  Cluster only: it was canceled before its response headers arrived. When they do,
+ *              the cancellation is sent again, and the message is dropped.
+ *   DONE       Dropped when its HTTP request ends, or after MCP_HTTP_LINGER_MS.
+ *
+ * drop_message() is the only place that frees a message.
+ *
+ * Invariant: a mutating call is never sent again if that could run it twice. retry_is_unsafe() is
+ * checked before every attempt. A call is reported as not executed only if no attempt can have run.
+ *
+ * mcp_http_on_complete() chooses one of two retry policies:
+ *
+ *   upstream_on_complete()  For any MCP server. An attempt is repeated only if it was not sent or
+ *                           was refused, for a few seconds, and a broken stream is resumed. The
+ *                           transport closes if the server stays unreachable or loses the session.
+ *   cluster_on_complete()   For an erlmcp cluster, as the stdio bridge sees it. Any attempt is
+ *                           repeated at once, on a node that the caller chooses, because the
+ *                           cluster deduplicates calls. A lost session is replaced.
+ *
+ * Elsewhere, h->cluster only selects details of erlmcp's dialect, such as its headers. */
 #include "mcp/client/http.h"
 
 #include <assert.h>
@@ -38,6 +66,13 @@ enum {
 	CLUSTER_RECONNECTED_MS = 1000, /* a stream still open after this long was accepted */
 };
 
+/* How far the handshake with an upstream has got. A cluster does not wait for its end. */
+enum handshake {
+	HANDSHAKE_PENDING,   /* until the POST of notifications/initialized has finished */
+	HANDSHAKE_INHERITED, /* another client made it, and no request has succeeded since */
+	HANDSHAKE_COMPLETE,
+};
+
 /* State of the HTTP transport to one MCP server. */
 struct mcp_http {
 	enum mcp_http_kind kind;
@@ -50,10 +85,9 @@ struct mcp_http {
 	uint64_t key_prefix;  /* of idempotency keys */
 	uint64_t last_seq;    /* number of requests so far */
 	uint64_t sessions;    /* number of sessions so far */
-	bool session_expired; /* and no initialize request has been answered since */
-	bool unconfirmed;     /* the server has yet to accept a request in the configured session */
-	bool initialized;     /* the POST of notifications/initialized has finished */
-	bool muted;           /* see mcp_http_set_listening() */
+	bool session_expired; /* cluster only: and no initialize request has succeeded since */
+	enum handshake handshake;
+	bool muted; /* see mcp_http_set_listening() */
 	char url[SERVER_URL_MAX];
 	char endpoint[SERVER_URL_MAX];      /* POST URL for legacy SSE; empty until announced */
 	char session_id[HEADER_VALUE_SIZE]; /* Mcp-Session-Id, or empty */
@@ -139,7 +173,8 @@ static struct http_message *queue_message(struct mcp_http *h, const void *text, 
 static void drop_message(struct mcp_http *h, struct http_message *m)
 {
 	http_actions_abort(&h->actions, m->http_id);
-	h->initialized = h->initialized || m->ends_handshake;
+	if (m->kind == MESSAGE_INITIALIZED && h->handshake == HANDSHAKE_PENDING)
+		h->handshake = HANDSHAKE_COMPLETE;
 	if (m == h->check)
 		h->check = NULL;
 	queue_remove(&m->link);
@@ -152,12 +187,12 @@ static void mcp_http_open_server_stream(struct mcp_http *h)
 	struct http_message *m;
 
 	QUEUE_EACH (struct http_message, existing, &h->messages, link) {
-		if (existing->is_server_stream)
+		if (existing->kind == MESSAGE_SERVER_STREAM)
 			drop_message(h, existing);
 	}
 	m = queue_message(h, NULL, 0);
 	if (m != NULL)
-		m->is_server_stream = true;
+		m->kind = MESSAGE_SERVER_STREAM;
 }
 
 /* Report that `m` will get no response, and free it. `rejected` means that the server did not
@@ -171,7 +206,7 @@ static void fail_message(struct mcp_http *h, struct http_message *m, const char 
 	                            .not_executed = rejected && !http_message_may_have_run(m)};
 
 	(void)snprintf(a.reason, sizeof a.reason, "%s", reason);
-	if (m->is_initialize && !h->cluster)
+	if (m->kind == MESSAGE_INITIALIZE && !h->cluster)
 		mcp_http_fail(h, m, reason);
 	else if (m->request_id != 0 || h->cluster)
 		http_actions_push(&h->actions, &a);
@@ -192,7 +227,7 @@ static void give_up_message(struct mcp_http *h, struct http_message *m)
 static struct http_message *find_pending_request(const struct mcp_http *h, const json_t *id)
 {
 	QUEUE_EACH (struct http_message, m, &h->messages, link) {
-		if (!m->done && json_equal(m->id, id) == 1)
+		if (!http_message_is_settled(m) && json_equal(m->id, id) == 1)
 			return m;
 	}
 	return NULL;
@@ -212,17 +247,18 @@ static bool cancel_request(struct mcp_http *h, const json_t *id, struct bytes_vi
 		drop_message(h, m);
 		return false;
 	}
-	m->done = true;
+	m->phase = MESSAGE_DONE;
 	m->done_ms = h->now_ms;
 	/* A node may be holding the request, for example during an election, so the notification
 	 * can overtake it. It is sent again when the response headers arrive. */
-	m->repeat_cancellation = h->cluster && m->http_id != 0 && m->status_code == 0;
+	if (h->cluster && m->http_id != 0 && m->status_code == 0)
+		m->phase = MESSAGE_CANCELING;
 	buf_reset(&m->text);
 	buf_bytes(&m->text, notification.at, notification.len);
 	return true;
 }
 
-/* Set the flags, ID and headers of a request or notification. */
+/* Set the kind, ID and headers of a request or notification. */
 static void classify_message(struct mcp_http *h, struct http_message *m,
                              const struct mcp_outgoing *message)
 {
@@ -231,7 +267,8 @@ static void classify_message(struct mcp_http *h, struct http_message *m,
 	http_message_classify(m, message);
 	m->seq = m->id == NULL ? 0 : ++h->last_seq;
 	/* A cluster accepts requests as soon as it has responded to initialize. */
-	m->ends_handshake = !h->cluster && strcmp(rpc->method, "notifications/initialized") == 0;
+	if (h->cluster && m->kind == MESSAGE_INITIALIZED)
+		m->kind = MESSAGE_OTHER;
 	if (m->sessionless)
 		mcp_header_append_metadata(&m->headers, rpc, h->header_tools);
 	if (message->headers != NULL)
@@ -241,7 +278,7 @@ static void classify_message(struct mcp_http *h, struct http_message *m,
 		           h->key_prefix, m->seq);
 	if (buf_status(&m->headers) != ST_OK)
 		mcp_http_fail(h, NULL, status_text(ST_NOMEM));
-	if (m->is_initialize) {
+	if (m->kind == MESSAGE_INITIALIZE) {
 		/* Move it to the front, so that waiting messages are sent in the new session. */
 		queue_remove(&m->link);
 		queue_push(h->messages.next, &m->link);
@@ -287,7 +324,8 @@ static void build_headers(struct mcp_http *h, const struct http_message *m, bool
 		mcp_header_append(&h->headers, "Erlmcp-Attempt", http_message_attempt_mark(m));
 	if (m != NULL)
 		buf_bytes(&h->headers, m->headers.base, m->headers.len);
-	if (m != NULL && (m->sessionless || m->is_initialize || http_message_is_foreign(m)))
+	if (m != NULL &&
+	    (m->sessionless || m->kind == MESSAGE_INITIALIZE || http_message_is_foreign(m)))
 		return;
 	if (h->session_id[0] != '\0')
 		mcp_header_append(&h->headers, "Mcp-Session-Id", h->session_id);
@@ -304,9 +342,10 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
 
 	if (m->session != 0 && m->session != current_session(h))
 		m->sse.last_id[0] = '\0'; /* the event ID belongs to an earlier session */
-	m->session = m->sessionless || m->is_initialize ? 0 : current_session(h);
-	is_post = !m->is_server_stream && m->check != SESSION_CHECK_DELETE &&
+	m->session = m->sessionless || m->kind == MESSAGE_INITIALIZE ? 0 : current_session(h);
+	is_post = m->kind != MESSAGE_SERVER_STREAM && m->check != SESSION_CHECK_DELETE &&
 	          !http_message_is_resumable(m);
+	m->phase = MESSAGE_IN_FLIGHT;
 	m->http_id = ++h->last_http_id;
 	m->sent_ms = h->now_ms;
 	m->status_code = 0;
@@ -338,13 +377,16 @@ static struct http_message *next_due_message(const struct mcp_http *h)
 	bool wait = h->kind == MCP_HTTP_LEGACY_SSE && h->endpoint[0] == '\0';
 
 	QUEUE_EACH (struct http_message, m, &h->messages, link) {
-		const bool is_due = m->http_id == 0 && !m->done && m->due_ms <= h->now_ms;
-		const bool is_withheld = h->paused || m->held || (m->is_server_stream && h->muted);
-		const bool opens_session = m->is_server_stream && h->kind == MCP_HTTP_LEGACY_SSE;
+		const bool is_due = m->phase == MESSAGE_QUEUED && m->due_ms <= h->now_ms;
+		const bool is_withheld =
+		    h->paused || (m->kind == MESSAGE_SERVER_STREAM && h->muted);
+		const bool opens_session =
+		    m->kind == MESSAGE_SERVER_STREAM && h->kind == MCP_HTTP_LEGACY_SSE;
 
 		if (is_due && !is_withheld && (!wait || opens_session))
 			return m;
-		wait = wait || (m->is_initialize && !m->done) || m->ends_handshake;
+		wait = wait || (m->kind == MESSAGE_INITIALIZE && !http_message_is_settled(m)) ||
+		       m->kind == MESSAGE_INITIALIZED;
 	}
 	return NULL;
 }
@@ -377,7 +419,7 @@ void mcp_http_set_paused(struct mcp_http *h, bool paused)
 
 void mcp_http_set_listening(struct mcp_http *h, bool listening)
 {
-	if (!listening && !h->muted && h->initialized && !h->unconfirmed)
+	if (!listening && !h->muted && h->handshake == HANDSHAKE_COMPLETE)
 		mcp_http_open_server_stream(h); /* aborts the current one */
 	h->muted = !listening;
 }
@@ -398,7 +440,7 @@ struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h)
 		backlog.messages++;
 		backlog.awaited = backlog.awaited || http_message_is_awaited(m);
 		backlog.needs_tick = backlog.needs_tick || m->http_id == 0 || m->missed_events;
-		if (m->is_server_stream && m->http_id == 0 && !m->held && !h->muted)
+		if (m->kind == MESSAGE_SERVER_STREAM && m->phase == MESSAGE_QUEUED && !h->muted)
 			backlog.stream_due_ms = m->due_ms;
 	}
 	return backlog;
@@ -409,9 +451,9 @@ struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h)
 static void cluster_tick(struct mcp_http *h, struct http_message *m)
 {
 	/* Without a session there is no GET stream, so its replacement never times out. */
-	const bool replaces_session = m->is_initialize && h->session_expired;
+	const bool replaces_session = m->kind == MESSAGE_INITIALIZE && h->session_expired;
 
-	if (m->http_id == 0) {
+	if (m->phase == MESSAGE_QUEUED) {
 		if (http_message_is_awaited(m) && !replaces_session &&
 		    h->now_ms - m->served_ms >= MCP_HTTP_CLUSTER_TIMEOUT_MS)
 			give_up_message(h, m);
@@ -428,7 +470,7 @@ void mcp_http_shut_down(struct mcp_http *h)
 {
 	h->closed = true;
 	QUEUE_EACH (struct http_message, m, &h->messages, link) {
-		if (http_message_is_awaited(m) && !m->done)
+		if (http_message_is_awaited(m) && !http_message_is_settled(m))
 			give_up_message(h, m);
 		else
 			drop_message(h, m);
@@ -444,8 +486,8 @@ struct mcp_http_session mcp_http_get_session(const struct mcp_http *h)
 {
 	if (h->session_id[0] == '\0' || h->version[0] == '\0' || h->kind == MCP_HTTP_LEGACY_SSE)
 		return (struct mcp_http_session){.id = NULL};
-	return (struct mcp_http_session){.id = h->session_id,
-	                                 .version = h->initialized ? h->version : NULL};
+	return (struct mcp_http_session){
+	    .id = h->session_id, .version = h->handshake == HANDSHAKE_PENDING ? NULL : h->version};
 }
 
 bool mcp_http_is_retrying(const struct mcp_http *h)
@@ -506,7 +548,7 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 		(void)snprintf(h->session_id, sizeof h->session_id, "%s", config->session.id);
 		(void)snprintf(h->version, sizeof h->version, "%s", config->session.version);
 		h->sessions = 1;
-		h->unconfirmed = h->initialized = true;
+		h->handshake = HANDSHAKE_INHERITED;
 	} else if (h->kind == MCP_HTTP_LEGACY_SSE) {
 		mcp_http_open_server_stream(h);
 	}
@@ -552,7 +594,8 @@ static void start_check(struct mcp_http *h, enum session_check_step step)
 /* Whether `m` was sent in an established session with an upstream. */
 static bool can_check_session(const struct mcp_http *h, const struct http_message *m)
 {
-	return !h->cluster && !m->sessionless && h->initialized && mcp_http_has_session(h);
+	return !h->cluster && !m->sessionless && h->handshake != HANDSHAKE_PENDING &&
+	       mcp_http_has_session(h);
 }
 
 /* --- Server messages ------------------------------------------------------------------------- */
@@ -573,18 +616,19 @@ static bool match_response(struct mcp_http *h, struct http_message *m, json_t *v
 	struct rpc_message rpc;
 	const char *rule;
 
-	if (m->done || rpc_decode(value, &rpc, &rule) != ST_OK || rpc.kind != RPC_RESPONSE ||
-	    json_equal(rpc.id, m->id) != 1)
+	if (http_message_is_settled(m) || rpc_decode(value, &rpc, &rule) != ST_OK ||
+	    rpc.kind != RPC_RESPONSE || json_equal(rpc.id, m->id) != 1)
 		return false;
-	m->done = true;
+	m->phase = MESSAGE_DONE;
 	m->done_ms = h->now_ms;
-	if (m->is_initialize)
+	if (m->kind == MESSAGE_INITIALIZE)
 		save_protocol_version(h, rpc.result);
-	if (m->is_initialize && h->cluster && rpc.result != NULL && current_session(h) != 0)
+	if (m->kind == MESSAGE_INITIALIZE && h->cluster && rpc.result != NULL &&
+	    current_session(h) != 0)
 		mcp_http_open_server_stream(h);
-	h->lists_tools =
-	    h->lists_tools || (m->is_tools_list && !m->sessionless && rpc.result != NULL);
-	if (m->is_tools_list && (m->sessionless || h->cluster)) {
+	h->lists_tools = h->lists_tools ||
+	                 (m->kind == MESSAGE_TOOLS_LIST && !m->sessionless && rpc.result != NULL);
+	if (m->kind == MESSAGE_TOOLS_LIST && (m->sessionless || h->cluster)) {
 		mcp_header_index_tools(h->header_tools, rpc.result);
 		h->header_tools_bytes = footprint_of(h->header_tools);
 	}
@@ -671,7 +715,8 @@ static void handle_sse_data(struct mcp_http *h, struct http_message *m, const vo
 		}
 		if (h->kind == MCP_HTTP_LEGACY_SSE && h->endpoint[0] == '\0') {
 			handle_endpoint_event(h, data);
-		} else if (m->id != NULL && !m->done && can_check_session(h, m) &&
+		} else if (m->id != NULL && !http_message_is_settled(m) &&
+		           can_check_session(h, m) &&
 		           session_check_is_needed(m->status_code, data)) {
 			buf_bytes(&m->response_body, data.at, data.len);
 			m->is_sse = false;
@@ -686,7 +731,7 @@ static void handle_sse_data(struct mcp_http *h, struct http_message *m, const vo
 static bool retries_exhausted(const struct mcp_http *h, const struct http_message *m,
                               int64_t timeout_ms)
 {
-	return (m->is_initialize && !h->retries_initialize) ||
+	return (m->kind == MESSAGE_INITIALIZE && !h->retries_initialize) ||
 	       (m->failed_attempts > 0 && h->now_ms - m->first_failure_ms >= timeout_ms);
 }
 
@@ -700,7 +745,7 @@ static void handle_interruption(struct mcp_http *h, struct http_message *m, cons
 	               failure);
 	if (http_message_is_resumable(m) && !retries_exhausted(h, m, MCP_HTTP_RESUME_TIMEOUT_MS)) {
 		http_message_back_off(m, &h->random, h->now_ms, http_message_sse_retry_ms(m));
-	} else if (sent || m->is_initialize) {
+	} else if (sent || m->kind == MESSAGE_INITIALIZE) {
 		fail_message(h, m, reason, !sent);
 	} else if (!retries_exhausted(h, m, MCP_HTTP_RETRY_TIMEOUT_MS)) {
 		http_message_back_off(m, &h->random, h->now_ms, BACKOFF_INITIAL_MS);
@@ -714,7 +759,9 @@ static void handle_interruption(struct mcp_http *h, struct http_message *m, cons
 /* Schedule the next attempt, or fail `m` if that is unsafe. */
 static void cluster_retry(struct mcp_http *h, struct http_message *m)
 {
-	m->missed_events = m->missed_events || (m->is_sse && (m->is_server_stream || m->is_listen));
+	m->missed_events =
+	    m->missed_events ||
+	    (m->is_sse && (m->kind == MESSAGE_SERVER_STREAM || m->kind == MESSAGE_LISTEN));
 	if (m->status_code == 200 && h->now_ms - m->sent_ms >= CLUSTER_STREAM_STABLE_MS) {
 		m->failed_attempts = 0;
 		m->served_ms = h->now_ms;
@@ -761,7 +808,7 @@ static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 		/* The remaining events no longer exist, so the stream cannot be resumed. */
 		m->sse.last_id[0] = '\0';
 		m->maybe_started = m->journal_lost = true;
-	} else if (code != 429 && (code < 500 || !m->is_server_stream)) {
+	} else if (code != 429 && (code < 500 || m->kind != MESSAGE_SERVER_STREAM)) {
 		return false;
 	}
 	cluster_retry(h, m);
@@ -780,7 +827,8 @@ static bool is_session_expired(const struct mcp_http *h, const struct http_messa
 		return false;
 	if (http_error_suggests_expiry(m->status_code, message))
 		return true;
-	return h->unconfirmed && !m->is_mutating && !http_error_is_outage(m->status_code);
+	return h->handshake == HANDSHAKE_INHERITED && !m->is_mutating &&
+	       !http_error_is_outage(m->status_code);
 }
 
 static void describe_response(const struct mcp_http *h, const struct http_message *m,
@@ -820,7 +868,8 @@ static void report_http_error(struct mcp_http *h, struct http_message *m, const 
 	const bool has_message =
 	    message != NULL && (m->status_code != 401 || http_message_response_has_id(m));
 	/* As a response, an overloaded server's error would say that it lacks the feature. */
-	const bool must_ask_again = !h->cluster && (m->is_discover || m->is_subscribe) &&
+	const bool must_ask_again = !h->cluster &&
+	                            (m->kind == MESSAGE_DISCOVER || m->kind == MESSAGE_SUBSCRIBE) &&
 	                            http_error_is_outage(m->status_code);
 	char reason[MCP_HTTP_REASON_MAX];
 
@@ -848,7 +897,7 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 		                      !(m->is_mutating && http_message_response_has_id(m));
 
 		fail_expired(h, rejected ? m : NULL);
-	} else if (m->is_initialize && h->kind == MCP_HTTP_AUTO &&
+	} else if (m->kind == MESSAGE_INITIALIZE && h->kind == MCP_HTTP_AUTO &&
 	           http_error_suggests_legacy_sse(m->status_code, json_get_int(error, "code"))) {
 		http_error_quote(&h->redactor, m->status_code,
 		                 message == NULL ? "there is no MCP server at this URL" : message,
@@ -868,13 +917,11 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 /* Handle a complete 2xx response that is not an SSE stream, and free `m`. */
 static void handle_success_response(struct mcp_http *h, struct http_message *m)
 {
-	if (m->ends_handshake && h->kind != MCP_HTTP_LEGACY_SSE) {
-		assert(!m->is_server_stream); /* otherwise the next call would free it */
+	if (m->kind == MESSAGE_INITIALIZED && h->kind != MCP_HTTP_LEGACY_SSE)
 		mcp_http_open_server_stream(h);
-	}
 	if (h->kind != MCP_HTTP_LEGACY_SSE && m->request_id != 0) {
 		handle_payload(h, m, buf_view(&m->response_body));
-		if (!m->done) {
+		if (!http_message_is_settled(m)) {
 			if (m->error_without_id != NULL)
 				report_http_error(h, m, m->error_without_id);
 			else
@@ -932,7 +979,7 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 static void finish_attempt(struct mcp_http *h, struct http_message *m, const char *failure,
                            bool sent)
 {
-	if (m->is_server_stream)
+	if (m->kind == MESSAGE_SERVER_STREAM)
 		handle_server_stream_end(h, m, failure);
 	else if (failure == NULL && m->is_sse && m->error_without_id != NULL &&
 	         !http_message_is_resumable(m))
@@ -953,11 +1000,11 @@ static bool needs_check(const struct mcp_http *h, const struct http_message *m)
 
 	if (m->is_sse || !can_check_session(h, m))
 		return false;
-	if (m->is_server_stream && (!h->had_server_stream || m->status_code == 409))
+	if (m->kind == MESSAGE_SERVER_STREAM && (!h->had_server_stream || m->status_code == 409))
 		return false;
 	if (!session_check_is_needed(m->status_code, buf_view(&m->response_body)))
 		return false;
-	root = m->is_server_stream ? NULL : parse_body(h, buf_view(&m->response_body));
+	root = m->kind == MESSAGE_SERVER_STREAM ? NULL : parse_body(h, buf_view(&m->response_body));
 	expired = is_session_expired(h, m, json_opt_str(json_object_get(root, "error"), "message"));
 	return !expired;
 }
@@ -965,10 +1012,12 @@ static bool needs_check(const struct mcp_http *h, const struct http_message *m)
 static void finish_or_hold(struct mcp_http *h, struct http_message *m, const char *failure,
                            bool sent)
 {
-	m->held = failure == NULL && needs_check(h, m);
-	if (!m->held)
+	if (failure != NULL || !needs_check(h, m)) {
 		finish_attempt(h, m, failure, sent);
-	else if (h->check == NULL)
+		return;
+	}
+	m->phase = MESSAGE_HELD;
+	if (h->check == NULL)
 		start_check(h, SESSION_CHECK_PING);
 }
 
@@ -980,8 +1029,8 @@ static void release_held_messages(struct mcp_http *h)
 		struct http_message *m = CONTAINER_OF(pos, struct http_message, link);
 
 		pos = pos->next;
-		if (m->held && !m->done) {
-			m->held = false;
+		if (m->phase == MESSAGE_HELD) {
+			m->phase = MESSAGE_QUEUED;
 			finish_attempt(h, m, NULL, true);
 			pos = h->messages.next; /* that may have freed other messages */
 		}
@@ -1023,6 +1072,22 @@ static struct http_message *find_by_http_id(const struct mcp_http *h, uint64_t h
 	return NULL;
 }
 
+/* Prepare to follow a redirect, or forget the earlier failures of an accepted message. The GET
+ * stream must first prove stable; see handle_server_stream_end(). */
+static void upstream_on_headers(struct mcp_http *h, struct http_message *m, const char *location)
+{
+	m->redirected =
+	    m->status_code / 100 == 3 && m->redirects < REDIRECTS_MAX &&
+	    (http_error_redirects_request(m->status_code) || !http_message_repeats_mutation(m)) &&
+	    url_resolve_same_origin(h->url, location, h->url);
+	if (m->status_code != 200)
+		return;
+	if (m->kind != MESSAGE_SERVER_STREAM)
+		m->failed_attempts = 0;
+	m->redirects = 0;
+	m->auth_retried = false;
+}
+
 void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
                          const struct mcp_http_headers *headers)
 {
@@ -1036,21 +1101,15 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 	m->names_login = headers->names_login;
 	m->is_sse = m->status_code == 200 &&
 	            strncasecmp(headers->content_type, events, sizeof events - 1) == 0;
-	m->redirected =
-	    !h->cluster && m->status_code / 100 == 3 && m->redirects < REDIRECTS_MAX &&
-	    (http_error_redirects_request(m->status_code) || !http_message_repeats_mutation(m)) &&
-	    url_resolve_same_origin(h->url, headers->location, h->url);
-	h->had_server_stream = h->had_server_stream || (m->is_server_stream && m->is_sse);
-	if (m->status_code == 200 && !h->cluster) {
-		m->failed_attempts = m->is_server_stream ? m->failed_attempts : 0;
-		m->redirects = 0;
-		m->auth_retried = false;
-	}
-	if (h->unconfirmed && m->status_code / 100 == 2) {
-		h->unconfirmed = false;
+	h->had_server_stream =
+	    h->had_server_stream || (m->kind == MESSAGE_SERVER_STREAM && m->is_sse);
+	if (!h->cluster)
+		upstream_on_headers(h, m, headers->location);
+	if (h->handshake == HANDSHAKE_INHERITED && m->status_code / 100 == 2) {
+		h->handshake = HANDSHAKE_COMPLETE;
 		mcp_http_open_server_stream(h);
 	}
-	if (m->is_initialize && mcp_header_value_is_safe(headers->session_id)) {
+	if (m->kind == MESSAGE_INITIALIZE && mcp_header_value_is_safe(headers->session_id)) {
 		(void)snprintf(h->session_id, sizeof h->session_id, "%s", headers->session_id);
 		h->sessions++;
 		h->session_expired = h->session_expired && m->status_code != 200;
@@ -1059,7 +1118,7 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 		(void)snprintf(h->check_session_id, sizeof h->check_session_id, "%s",
 		               mcp_header_value_is_safe(headers->session_id) ? headers->session_id
 		                                                             : "");
-	if (m->repeat_cancellation) {
+	if (m->phase == MESSAGE_CANCELING) {
 		(void)queue_message(h, m->text.base, m->text.len);
 		drop_message(h, m);
 	}
@@ -1083,7 +1142,7 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
 	} else {
 		buf_bytes(&m->response_body, bytes, len);
 	}
-	if (m == h->check && m->done) {
+	if (m == h->check && http_message_is_settled(m)) {
 		advance_check(h, m->status_code);
 		return;
 	}
@@ -1091,7 +1150,7 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
 		return;
 	if (h->cluster)
 		fail_message(h, m, "the node's response exceeds 64 MiB", false);
-	else if (m->is_server_stream)
+	else if (m->kind == MESSAGE_SERVER_STREAM)
 		mcp_http_fail(h, NULL, "upstream message exceeds 12 MiB");
 	else
 		fail_message(h, m, "upstream response exceeds 12 MiB", false);
@@ -1117,7 +1176,7 @@ size_t mcp_http_kept_bytes(const struct mcp_http *h)
 	size_t bytes = h->header_tools_bytes;
 
 	QUEUE_EACH (struct http_message, message, &h->messages, link) {
-		if (message->id == NULL && !message->is_server_stream)
+		if (message->id == NULL && message->kind != MESSAGE_SERVER_STREAM)
 			bytes += sizeof *message + message->text.len;
 	}
 	return bytes;
@@ -1133,9 +1192,9 @@ void mcp_http_shed(struct mcp_http *h, const char *reason)
 			if (left <= target || http_message_buffered(m) < at_least)
 				continue;
 			left -= http_message_buffered(m);
-			if (m->is_server_stream)
+			if (m->kind == MESSAGE_SERVER_STREAM)
 				mcp_http_fail(h, NULL, reason);
-			if (m->done)
+			if (http_message_is_settled(m))
 				drop_message(h, m);
 			else
 				fail_message(h, m, reason, false);
@@ -1143,6 +1202,28 @@ void mcp_http_shed(struct mcp_http *h, const char *reason)
 	}
 }
 
+/* The retry policy for an upstream. `m` is QUEUED again, and stays so unless this ends it. */
+static void upstream_on_complete(struct mcp_http *h, struct http_message *m, const char *failure,
+                                 bool sent)
+{
+	if (m->redirected && !(m->is_mutating && http_message_response_has_id(m))) {
+		m->redirects++;
+	} else if (m == h->check) {
+		advance_check(h, failure != NULL || m->is_sse ? 0 : m->status_code);
+	} else if (failure == NULL && m->status_code == 401 && h->renews_token &&
+	           !m->auth_retried) {
+		m->auth_retried = true;
+		/* It may have run, so only later requests use the new token. */
+		if (http_message_response_has_id(m))
+			finish_or_hold(h, m, NULL, sent);
+		http_actions_push(&h->actions,
+		                  &(struct mcp_http_action){.type = MCP_HTTP_UNAUTHORIZED});
+	} else {
+		finish_or_hold(h, m, failure, sent);
+	}
+}
+
+/* Likewise for a cluster. `interrupted` means that there was no complete response. */
 static void cluster_on_complete(struct mcp_http *h, struct http_message *m, bool interrupted,
                                 bool sent)
 {
@@ -1151,7 +1232,7 @@ static void cluster_on_complete(struct mcp_http *h, struct http_message *m, bool
 		cluster_retry(h, m);
 	} else if (m->status_code / 100 == 2) {
 		handle_success_response(h, m);
-	} else if (m->is_server_stream && m->status_code == 405) {
+	} else if (m->kind == MESSAGE_SERVER_STREAM && m->status_code == 405) {
 		drop_message(h, m); /* the server offers no GET stream */
 	} else if (!cluster_handle_status(h, m)) {
 		handle_error_response(h, m);
@@ -1169,29 +1250,20 @@ bool mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, 
 	if (m == NULL)
 		return false;
 	m->http_id = 0; /* also when closed, or dropping `m` would abort a finished request */
+	if (m->phase == MESSAGE_IN_FLIGHT)
+		m->phase = MESSAGE_QUEUED;
 	if (h->closed)
 		return false;
-	interrupted = failure != NULL || m->is_sse;
-	unavailable = !m->done && (interrupted || m->status_code == 429 || m->status_code == 503);
-	if (m->done) {
+	if (http_message_is_settled(m)) {
 		drop_message(h, m);
-	} else if (h->cluster) {
-		cluster_on_complete(h, m, interrupted, sent);
-	} else if (m->redirected && !(m->is_mutating && http_message_response_has_id(m))) {
-		m->redirects++;
-	} else if (m == h->check) {
-		advance_check(h, interrupted ? 0 : m->status_code);
-	} else if (failure == NULL && m->status_code == 401 && h->renews_token &&
-	           !m->auth_retried) {
-		m->auth_retried = true;
-		if (http_message_response_has_id(m))
-			finish_or_hold(h, m, NULL,
-			               sent); /* only later requests use the new token */
-		http_actions_push(&h->actions,
-		                  &(struct mcp_http_action){.type = MCP_HTTP_UNAUTHORIZED});
-	} else {
-		finish_or_hold(h, m, failure, sent);
+		return false;
 	}
+	interrupted = failure != NULL || m->is_sse;
+	unavailable = interrupted || m->status_code == 429 || m->status_code == 503;
+	if (h->cluster)
+		cluster_on_complete(h, m, interrupted, sent);
+	else
+		upstream_on_complete(h, m, failure, sent);
 	return unavailable;
 }
 
@@ -1199,11 +1271,20 @@ void mcp_http_tick(struct mcp_http *h, int64_t now_ms)
 {
 	h->now_ms = now_ms;
 	QUEUE_EACH (struct http_message, m, &h->messages, link) {
-		if (!m->done && h->cluster)
-			cluster_tick(h, m);
-		else if (m->done && !m->repeat_cancellation &&
-		         now_ms - m->done_ms >= MCP_HTTP_LINGER_MS)
-			drop_message(h, m);
+		switch (m->phase) {
+		case MESSAGE_QUEUED:
+		case MESSAGE_IN_FLIGHT:
+			if (h->cluster)
+				cluster_tick(h, m);
+			break;
+		case MESSAGE_DONE:
+			if (now_ms - m->done_ms >= MCP_HTTP_LINGER_MS)
+				drop_message(h, m);
+			break;
+		case MESSAGE_HELD:      /* the session check has a timeout */
+		case MESSAGE_CANCELING: /* it ends with its HTTP request */
+			break;
+		}
 	}
 	if (h->check != NULL && now_ms - h->check->created_ms >= SESSION_CHECK_TIMEOUT_MS)
 		advance_check(h, 0);

@@ -52,6 +52,24 @@ void http_message_destroy(struct http_message *m)
 	free(m);
 }
 
+/* m->id and m->sessionless must be set. */
+static enum http_message_kind kind_of_method(const struct http_message *m, const char *method)
+{
+	if (strcmp(method, "initialize") == 0 && m->id != NULL && !m->sessionless)
+		return MESSAGE_INITIALIZE;
+	if (strcmp(method, "notifications/initialized") == 0)
+		return MESSAGE_INITIALIZED;
+	if (strcmp(method, "tools/list") == 0)
+		return MESSAGE_TOOLS_LIST;
+	if (strcmp(method, "server/discover") == 0)
+		return MESSAGE_DISCOVER;
+	if (strcmp(method, "resources/subscribe") == 0)
+		return MESSAGE_SUBSCRIBE;
+	if (strcmp(method, "subscriptions/listen") == 0 && m->sessionless)
+		return MESSAGE_LISTEN;
+	return MESSAGE_OTHER;
+}
+
 void http_message_classify(struct http_message *m, const struct mcp_outgoing *message)
 {
 	const struct rpc_message *rpc = &message->rpc;
@@ -61,19 +79,20 @@ void http_message_classify(struct http_message *m, const struct mcp_outgoing *me
 	m->id = json_incref(rpc->id);
 	m->request_bytes = m->id == NULL ? 0 : m->text.len;
 	m->sessionless = json_object_get(meta, MCP_META("protocolVersion")) != NULL;
-	m->is_initialize =
-	    m->id != NULL && !m->sessionless && strcmp(rpc->method, "initialize") == 0;
-	m->is_tools_list = strcmp(rpc->method, "tools/list") == 0;
-	m->is_discover = strcmp(rpc->method, "server/discover") == 0;
-	m->is_subscribe = strcmp(rpc->method, "resources/subscribe") == 0;
-	m->is_listen = m->sessionless && strcmp(rpc->method, "subscriptions/listen") == 0;
+	m->kind = kind_of_method(m, rpc->method);
 	m->is_mutating = (strcmp(rpc->method, "tools/call") == 0 || message->is_extension) &&
 	                 !message->read_only;
 }
 
+bool http_message_is_settled(const struct http_message *m)
+{
+	return m->phase == MESSAGE_CANCELING || m->phase == MESSAGE_DONE;
+}
+
 bool http_message_is_handshake(const struct http_message *m)
 {
-	return m->is_initialize || m->ends_handshake || m->is_discover || m->is_server_stream;
+	return m->kind == MESSAGE_INITIALIZE || m->kind == MESSAGE_INITIALIZED ||
+	       m->kind == MESSAGE_DISCOVER || m->kind == MESSAGE_SERVER_STREAM;
 }
 
 bool http_message_is_foreign(const struct http_message *m)
@@ -117,7 +136,7 @@ void http_message_describe_giving_up(const struct http_message *m, bool cluster,
 
 bool http_message_is_resumable(const struct http_message *m)
 {
-	return http_message_has_event_id(m) && !m->sessionless && !m->is_initialize &&
+	return http_message_has_event_id(m) && !m->sessionless && m->kind != MESSAGE_INITIALIZE &&
 	       mcp_header_value_is_safe(m->sse.last_id);
 }
 
@@ -139,7 +158,8 @@ void http_message_keep_error(struct http_message *m, json_t *message)
 
 bool http_message_is_awaited(const struct http_message *m)
 {
-	return !m->is_server_stream && !m->is_listen && (!m->done || m->repeat_cancellation);
+	return m->kind != MESSAGE_SERVER_STREAM && m->kind != MESSAGE_LISTEN &&
+	       m->phase != MESSAGE_DONE;
 }
 
 bool http_message_repeats_mutation(const struct http_message *m)
@@ -153,14 +173,15 @@ void http_message_review(struct http_message *m, struct mcp_client *client, int6
 	enum { SMALL_BYTES_MAX = 16 << 10, SMALL_INTERVAL_MS = 2000 };
 	enum mcp_request_waiter waiter;
 
-	if (m->request_id == 0 || m->done || m->is_initialize || now_ms < m->review_ms)
+	if (m->request_id == 0 || http_message_is_settled(m) || m->kind == MESSAGE_INITIALIZE ||
+	    now_ms < m->review_ms)
 		return;
 	if (m->request_bytes <= SMALL_BYTES_MAX)
 		m->review_ms = now_ms + SMALL_INTERVAL_MS;
 	waiter = mcp_client_request_waiter(client, m->request_id);
 	m->has_no_call = waiter != MCP_WAITER_CALL;
 	if (waiter == MCP_WAITER_NONE) {
-		m->done = true;
+		m->phase = MESSAGE_DONE;
 		m->done_ms = now_ms;
 	}
 }
@@ -168,8 +189,9 @@ void http_message_review(struct http_message *m, struct mcp_client *client, int6
 size_t http_message_buffered(const struct http_message *m)
 {
 	/* The HTTP client has a second copy. */
-	const size_t request =
-	    m->done || m->has_no_call ? 2 * (m->request_bytes + m->headers.len) : 0;
+	const size_t request = http_message_is_settled(m) || m->has_no_call
+	                           ? 2 * (m->request_bytes + m->headers.len)
+	                           : 0;
 
 	return request + m->response_body.len + m->sse.line.len + m->sse.data.len;
 }

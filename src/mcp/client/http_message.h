@@ -21,6 +21,27 @@ enum {
 	SSE_RETRY_MIN_MS = 50,       /* lower bound on the server's SSE retry value */
 };
 
+/* The messages that the transport treats in a special way. */
+enum http_message_kind {
+	MESSAGE_OTHER,
+	MESSAGE_SERVER_STREAM, /* no message, but the standalone GET stream */
+	MESSAGE_INITIALIZE,    /* later messages wait for its response */
+	MESSAGE_INITIALIZED,   /* notifications/initialized; later messages wait for its POST */
+	MESSAGE_TOOLS_LIST,
+	MESSAGE_DISCOVER,  /* server/discover */
+	MESSAGE_SUBSCRIBE, /* resources/subscribe */
+	MESSAGE_LISTEN,    /* subscriptions/listen, which never completes */
+};
+
+/* How far a message has got. http.c describes the transitions. */
+enum http_message_phase {
+	MESSAGE_QUEUED,    /* waits for its next attempt */
+	MESSAGE_IN_FLIGHT, /* an attempt is running as the HTTP request http_id */
+	MESSAGE_HELD,      /* its error response waits for the result of a session check */
+	MESSAGE_CANCELING, /* canceled, and `text` now holds the cancellation, to be sent again */
+	MESSAGE_DONE,      /* answered or canceled; its HTTP request may still be open */
+};
+
 /* An outgoing JSON-RPC message and its delivery state. Also represents the standalone GET stream
  * that carries server-initiated messages. */
 struct http_message {
@@ -31,15 +52,10 @@ struct http_message {
 	json_t *id;          /* JSON-RPC ID, or NULL if the message is not a request; owned */
 	uint64_t seq;        /* position among all requests */
 	int64_t created_ms;
-	bool is_server_stream; /* this is the standalone GET stream */
-	bool is_initialize;    /* initialize request; blocks later messages */
-	bool ends_handshake;   /* notifications/initialized; blocks later messages */
-	bool is_mutating;      /* a mutating tool call */
-	bool is_tools_list;
-	bool is_discover;              /* server/discover */
-	bool is_subscribe;             /* resources/subscribe */
+	enum http_message_kind kind;
+	enum http_message_phase phase;
 	enum session_check_step check; /* the step that this request is, or 0 */
-	bool is_listen;                /* subscriptions/listen, which never completes */
+	bool is_mutating;              /* it may have side effects, so it must not run twice */
 	bool sessionless;              /* MCP 2026-07-28: ends with its HTTP request */
 
 	/* Memory accounting. */
@@ -54,14 +70,11 @@ struct http_message {
 	struct sse_parser sse;
 	struct buf response_body; /* used if the response is not an SSE stream */
 	json_t *error_without_id; /* see http_message_keep_error(); owned; may be NULL */
-	int64_t done_ms;          /* when `done` was set */
+	int64_t done_ms;          /* when it was answered or canceled */
 	unsigned status_code;     /* 0 until the response headers arrive */
 	bool is_sse;
-	bool names_login;         /* see struct mcp_http_headers */
-	bool held;                /* its error response waits for the result of a session check */
-	bool redirected;          /* the request must be repeated at the new URL */
-	bool done;                /* the response arrived or the request was canceled */
-	bool repeat_cancellation; /* `text` now holds the cancellation, to be sent again */
+	bool names_login; /* see struct mcp_http_headers */
+	bool redirected;  /* the request must be repeated at the new URL */
 
 	/* Retry state. */
 	int64_t first_failure_ms;
@@ -83,8 +96,11 @@ struct http_message *http_message_create(int64_t now_ms, const void *text, size_
 /* Free a message that is in no queue. */
 void http_message_destroy(struct http_message *m);
 
-/* Set the IDs of a request or notification, and the flags that follow from its method. */
+/* Set the IDs of a request or notification, and what follows from its method. */
 void http_message_classify(struct http_message *m, const struct mcp_outgoing *message);
+
+/* Whether `m` has been answered or canceled, so that nobody waits for its response. */
+bool http_message_is_settled(const struct http_message *m);
 
 /* Whether `m` sets up the connection. The GET stream does, since HTTP+SSE starts with it. */
 bool http_message_is_handshake(const struct http_message *m);
