@@ -1,3 +1,25 @@
+/* An instance that belongs to one client may list other tools, prompts or resources than the
+ * upstream's catalog. The differences are its *overrides*. Any node may answer that client's list
+ * requests, so they are written to the replicated store, one write at a time:
+ *
+ *   state            a change         a write starts   it succeeds   it fails
+ *   SAVED            DUE
+ *   DUE              DUE              WRITING
+ *   WRITING          WRITING_AND_DUE                   SAVED         DUE
+ *   WRITING_AND_DUE  WRITING_AND_DUE                   DUE           DUE
+ *
+ * A change is a list that differs, a tool that turns out to be mutating, a new owner, or the end of
+ * the process or session. A write starts once the tools have arrived (has_unsaved_overrides()), and
+ * after a failure only with a delay. It leaves out lists that have yet to arrive, so each of those
+ * counts as a change. An instance that is being discarded starts no write.
+ *
+ * Invariant: in SAVED, the store has no overrides that this instance knows to be out of date. The
+ * results of calls are held while a write is due or in progress, so that a client that has a result
+ * also sees the lists that its call has changed.
+ *
+ * A *generation* is a family of protocol versions, with or without sessions. A *dual* upstream
+ * supports both, and has separate lists for each. *Hints* say which tools are read-only with the
+ * instance's own credentials. */
 #include "upstream/instance/lists.h"
 
 #include <sys/param.h>
@@ -24,6 +46,37 @@ enum {
 	STORE_RETRY_BUSY_MS = 50, /* with calls in flight; less than a tick */
 };
 
+static bool is_write_due(const struct instance *inst)
+{
+	return inst->lists.storage == OVERRIDES_DUE ||
+	       inst->lists.storage == OVERRIDES_WRITING_AND_DUE;
+}
+
+static bool is_writing(const struct instance *inst)
+{
+	return inst->lists.storage == OVERRIDES_WRITING ||
+	       inst->lists.storage == OVERRIDES_WRITING_AND_DUE;
+}
+
+void instance_overrides_changed(struct instance *inst)
+{
+	switch (inst->lists.storage) {
+	case OVERRIDES_SAVED:
+	case OVERRIDES_DUE:
+		inst->lists.storage = OVERRIDES_DUE;
+		break;
+	case OVERRIDES_WRITING:
+	case OVERRIDES_WRITING_AND_DUE:
+		inst->lists.storage = OVERRIDES_WRITING_AND_DUE;
+		break;
+	}
+}
+
+void instance_forget_overrides_write(struct instance *inst)
+{
+	inst->lists.storage = is_write_due(inst) ? OVERRIDES_DUE : OVERRIDES_SAVED;
+}
+
 static void measure_lists(struct instance_lists *state)
 {
 	state->bytes = 0;
@@ -46,10 +99,10 @@ void instance_mark_mutating(struct instance *inst, const char *name, const json_
 		(void)json_object_set_new(tools, name, footprint_compact(tool));
 	list_replace(list, (struct list){LIST_PRESENT, tools, list->home});
 	measure_lists(&inst->lists);
-	inst->lists.unsaved = true;
+	instance_overrides_changed(inst);
+	/* An overdue list counts as failed. */
 	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
-		inst->lists.received[gen] |= 1U
-		                             << CATALOG_TOOL; /* an overdue list counts as failed */
+		inst->lists.received[gen] |= 1U << CATALOG_TOOL;
 }
 
 static void update_overrides(struct instance *inst, enum catalog_kind kind, json_t *items,
@@ -66,12 +119,12 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 		 * the read would keep an idle session alive. */
 		if (!state->is_refresh ||
 		    json_equal(overrides->hints, state->hints[generation]) != 1)
-			state->unsaved = true;
+			instance_overrides_changed(inst);
 		list_value_replace(&overrides->hints, state->hints[generation]);
 	}
 	if (json_object_size(list->items) + json_object_size(diff) > 0 &&
 	    json_equal(list->items, diff) != 1)
-		state->unsaved = true;
+		instance_overrides_changed(inst);
 	if (json_object_size(diff) > 0)
 		list_replace(list, (struct list){.state = LIST_PRESENT, .items = diff});
 	else
@@ -91,14 +144,16 @@ static unsigned received_lists(const struct instance *inst)
 	return received[MCP_GENERATION_SESSION] & received[MCP_GENERATION_SESSIONLESS];
 }
 
-/* Until the tools have arrived, storing would briefly remove the overrides of an earlier process.
+/* Return whether a write is due, and has nothing left to wait for but an earlier one.
+ *
+ * Until the tools have arrived, storing would briefly remove the overrides of an earlier process.
  * A detached instance would overwrite those of its successor. A refresh is in no hurry, and waits
  * for the other lists as well. */
 static bool has_unsaved_overrides(const struct instance *inst)
 {
 	if (inst->lists.is_refresh && !instance_has_all_lists(inst))
 		return false;
-	return inst->lists.unsaved && inst->disposal != INSTANCE_DISCARD &&
+	return is_write_due(inst) && inst->disposal != INSTANCE_DISCARD &&
 	       (received_lists(inst) & 1U << CATALOG_TOOL) != 0;
 }
 
@@ -137,19 +192,20 @@ void instance_store_overrides(struct instance *inst, int64_t now_ms)
 	struct instance_lists *state = &inst->lists;
 	struct overrides overrides;
 
-	if (!has_unsaved_overrides(inst) || state->storing || !is_attempt_due(inst, now_ms))
+	if (!has_unsaved_overrides(inst) || is_writing(inst) || !is_attempt_due(inst, now_ms))
 		return;
 	overrides = overrides_to_store(inst);
-	state->unsaved = false;
-	state->incomplete = !instance_has_all_lists(inst);
-	state->storing = ops->store_overrides(ops->arg, &inst->upstream->provider, &inst->owner,
-	                                      instance_is_lister(inst), &overrides);
+	state->stored_early = !instance_has_all_lists(inst);
+	state->storage = OVERRIDES_WRITING;
+	if (!ops->store_overrides(ops->arg, &inst->upstream->provider, &inst->owner,
+	                          instance_is_lister(inst), &overrides))
+		instance_forget_overrides_write(inst); /* the node is stopping */
 }
 
+/* This may also report the write of a predecessor, in any state. */
 void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms)
 {
-	inst->lists.storing = false;
-	inst->lists.unsaved = inst->lists.unsaved || retry;
+	inst->lists.storage = retry || is_write_due(inst) ? OVERRIDES_DUE : OVERRIDES_SAVED;
 	inst->lists.failed_ms = retry ? now_ms : 0;
 	instance_store_overrides(inst, now_ms);
 }
@@ -169,7 +225,7 @@ static bool may_be_common_change(const struct instance *inst)
 {
 	const struct upstream *up = inst->upstream;
 
-	return inst->lists.unsaved && !queue_empty(&up->awaiting_turn) &&
+	return is_write_due(inst) && !queue_empty(&up->awaiting_turn) &&
 	       upstream_set_now_ms(up->set) - up->refreshed_ms >= CATALOG_CHECK_INTERVAL_MS;
 }
 
@@ -198,7 +254,8 @@ void instance_release_lists(struct instance *inst)
 
 	instance_expect_tools(inst);
 	state->received[MCP_GENERATION_SESSION] = state->received[MCP_GENERATION_SESSIONLESS] = 0;
-	state->unsaved = state->unsaved || !overrides_are_empty(&state->overrides);
+	if (!overrides_are_empty(&state->overrides))
+		instance_overrides_changed(inst);
 	overrides_close(&state->overrides);
 	state->bytes = 0;
 }
@@ -313,7 +370,8 @@ void instance_handle_lists(struct instance *inst, const struct list_set *lists,
 	}
 	if (!instance_is_private(inst))
 		note_lists_fetched(inst, tools, generation);
-	inst->lists.unsaved |= inst->lists.incomplete;
+	if (inst->lists.stored_early)
+		instance_overrides_changed(inst);
 	measure_lists(&inst->lists);
 	instance_store_overrides(inst, now_ms);
 }
@@ -323,7 +381,7 @@ bool instance_lists_are_changing(struct instance *inst)
 	const int64_t now_ms = upstream_set_now_ms(inst->upstream->set);
 
 	return (inst->client != NULL && mcp_client_expedite_lists(inst->client, now_ms)) ||
-	       inst->lists.storing || has_unsaved_overrides(inst);
+	       is_writing(inst) || has_unsaved_overrides(inst);
 }
 
 static bool may_have_overrides(const struct instance *inst)

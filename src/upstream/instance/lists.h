@@ -38,6 +38,10 @@ void instance_release_lists(struct instance *inst);
  * lasts until the instance next lists its tools. */
 void instance_mark_mutating(struct instance *inst, const char *name, const json_t *definition,
                             enum mcp_generation generation);
+/* Record that the stored overrides may differ from the instance's. */
+void instance_overrides_changed(struct instance *inst);
+/* Stop waiting for the outcome of a write of the overrides, if one is in progress. */
+void instance_forget_overrides_write(struct instance *inst);
 /* Start storing the instance's overrides, if they have changed and an attempt is due. */
 void instance_store_overrides(struct instance *inst, int64_t now_ms);
 /* Record the outcome of that attempt. If retry is true, they are stored again later. */
