@@ -1,3 +1,24 @@
+/* Before the first revision, each member serves its own files. Those must become the revision
+ * without an operator's help, but only if that changes nothing on any member. What the files mean
+ * depends on the mode, which find_mode() derives on every tick:
+ *
+ *   UNCONFIRMED  The node knows no revision, but has made no confirmed read since it started or was
+ *                fenced, so there may be one. It loads its files, but starts no upstreams. The read
+ *                leads to any of the other modes.
+ *   FOLLOWED     There is no revision. The files are in force, and so is each edit. The members
+ *                exchange reports. If all agree, the first of them starts the *adoption*, a change
+ *                (change.h) that commits them. It is repeated with backoff until one succeeds.
+ *   WITHHELD     There is no revision, and this node is a new member (files.h), so it serves
+ * nothing. To FOLLOWED once another member reports the same files. SUPERSEDED   There is a
+ * revision, from an adoption or from `apply`. This is final. The files are still read, but only to
+ * report edits that have no effect.
+ *
+ * Invariant: a file is never put in force once this node knows a revision, and a new member's file
+ * never before another member has vouched for it.
+ *
+ * Members send two kinds of messages, once per round and without acknowledgment. A *report* has the
+ * digests and states of the files, and decides on the adoption. A *served digest* covers what is
+ * really in force, which differs if a file is invalid, and raises an alarm if members disagree. */
 #include "gateway/revision/files.h"
 
 #include <stdio.h>
@@ -34,16 +55,29 @@ enum {
 /* Peer messages with the digest of what a node serves. */
 static const uint8_t served_messages[REVISION_PARTS] = {FILES_SERVERS_DIGEST, FILES_RULES_DIGEST};
 
+enum files_mode { FILES_UNCONFIRMED, FILES_FOLLOWED, FILES_WITHHELD, FILES_SUPERSEDED };
+
+/* The servers file or the rules file, as it was last read. */
 struct watched_file {
-	const char *path; /* NULL if none is configured */
+	const char *path; /* NULL if none is configured; document is then JSON null */
 	struct file_watch *watch;
-	json_t *document; /* owned; NULL if it cannot be read or parsed */
-	uint64_t digest;  /* of document; 0 if there is none, or until it is computed */
-	bool missing;
-	bool may_be_outdated;  /* the last read was overdue */
-	bool served;           /* document was put in force as the node's own */
-	bool followed;         /* it was served while the cluster was known to have no revision */
+	json_t *document;      /* owned; NULL if it cannot be read or parsed */
+	uint64_t digest;       /* of document; 0 if there is none, or until it is computed */
 	char error[ERROR_MAX]; /* why there is no document */
+	bool missing;          /* that is because the file does not exist */
+	bool may_be_outdated;  /* the last read was overdue */
+	bool is_accepted;      /* the last attempt to load it, before any revision, succeeded */
+	/* These contents were in force in FILES_FOLLOWED, so they are no unapplied edit (edits.h).
+	 */
+	bool was_followed;
+};
+
+/* This node's attempts to commit the files as the first revision. */
+struct adoption {
+	bool is_running;
+	unsigned failures;     /* since the last edit */
+	int64_t due_us;        /* earliest time of the next attempt */
+	char error[ERROR_MAX]; /* of the last one */
 };
 
 struct revision_files {
@@ -54,20 +88,26 @@ struct revision_files {
 
 	struct replica_request members_query;
 	struct member_names members; /* all zero until the node has replied */
+	bool has_had_inputs;         /* gather_inputs() has succeeded at least once */
 	struct agreement agreement;
-	bool compared; /* some member has a file, so there is something to compare */
-	bool reported; /* this process has reported its files, also to the latest peer */
+	bool any_member_has_files; /* otherwise there is nothing to compare or adopt */
+	bool is_report_urgent;     /* the next one does not wait for the end of the round */
+	/* From the admission until its files have matched, or been compared with a revision. */
 	bool is_new_member;
-
-	bool adopting;     /* waiting for the result of the adoption */
-	unsigned failures; /* of the adoption, since the last edit */
-	char last_error[ERROR_MAX];
-	int64_t next_adoption_us;
+	struct adoption adoption;
 
 	struct file_edits *edits;    /* NULL if this node never has a revision */
-	bool has_inputs;             /* gather_inputs() has succeeded at least once */
 	char status[ALARM_TEXT_MAX]; /* as last sent to the node */
 };
+
+static enum files_mode find_mode(const struct gateway *gw)
+{
+	if (revision_current(gw).number != 0)
+		return FILES_SUPERSEDED;
+	if (revision_withholds_files(gw))
+		return FILES_WITHHELD;
+	return revision_is_confirmed(gw) ? FILES_FOLLOWED : FILES_UNCONFIRMED;
+}
 
 /* --- Reading the files ----------------------------------------------------------------------- */
 
@@ -86,7 +126,8 @@ static bool read_file(struct watched_file *file)
 		return false;
 	memcpy(file->error, error, sizeof error);
 	file->digest = 0;
-	file->followed = file->followed && upstream_document_equal(file->document, document);
+	file->was_followed =
+	    file->was_followed && upstream_document_equal(file->document, document);
 	json_decref(file->document);
 	file->document = document;
 	file->missing = document == NULL && !hangs &&
@@ -94,19 +135,20 @@ static bool read_file(struct watched_file *file)
 	return true;
 }
 
+/* The servers are loaded in any mode, because the store holds the upstreams back (store.h). */
 static void serve_file(struct gateway *gw, enum revision_part part)
 {
 	struct watched_file *file = &gw->revision_files->parts[part];
 
-	if (part == REVISION_RULES && revision_withholds_files(gw))
+	if (part == REVISION_RULES && find_mode(gw) == FILES_WITHHELD)
 		return;
 	if (part == REVISION_RULES && file->path == NULL) {
 		(void)access_apply(gw, json_null(), "", true);
 	} else if (part == REVISION_RULES) {
-		file->served = access_apply(
+		file->is_accepted = access_apply(
 		    gw, file->document, file->document == NULL ? file->error : file->path, false);
 	} else if (file->document != NULL) {
-		file->served =
+		file->is_accepted =
 		    upstream_set_apply(gw->config.upstreams, file->document, false) == ST_OK;
 	} else {
 		upstream_set_report_file_error(gw->config.upstreams, file->error);
@@ -122,12 +164,12 @@ static void poll_file(struct revision_files *files, enum revision_part part)
 	/* A failed read is repeated, because the watch does not notice a change of permissions. */
 	if (!changed && (is_current || files->polls % POLLS_PER_ROUND != 0))
 		return;
-	if (read_file(file) && revision_current(files->gw).number == 0)
+	if (read_file(file) && find_mode(files->gw) != FILES_SUPERSEDED)
 		serve_file(files->gw, part);
 	if (!changed)
 		return;
-	files->failures = 0;
-	files->next_adoption_us = files->polled_us + RETRY_US;
+	files->adoption.failures = 0;
+	files->adoption.due_us = files->polled_us + RETRY_US;
 }
 
 /* Returns NULL if any of the file is invalid, because a fallback may then be in force. */
@@ -139,14 +181,14 @@ static json_t *served_document(const struct gateway *gw, enum revision_part part
 	if (part == REVISION_SERVERS && file->path != NULL &&
 	    upstream_set_find_config_error(gw->config.upstreams, error))
 		return NULL;
-	return file->served ? file->document : NULL;
+	return file->is_accepted ? file->document : NULL;
 }
 
 bool revision_files_changes_upstream(const struct gateway *gw, const char *name)
 {
 	const json_t *own = gw->revision_files->parts[REVISION_SERVERS].document;
 
-	return gw->config.files_seed_only && revision_current(gw).number != 0 && own != NULL &&
+	return gw->config.files_seed_only && find_mode(gw) == FILES_SUPERSEDED && own != NULL &&
 	       !upstream_document_same_entry(own, upstream_set_document(gw->config.upstreams),
 	                                     name);
 }
@@ -170,8 +212,8 @@ static const uint8_t *served_digest(const struct gateway *gw, enum revision_part
 
 static void compare_served(struct revision_files *files, enum revision_part part)
 {
-	const bool active =
-	    files->compared && !files->is_new_member && revision_current(files->gw).number == 0;
+	const bool active = files->any_member_has_files && !files->is_new_member &&
+	                    find_mode(files->gw) != FILES_SUPERSEDED;
 	const uint8_t *digest = served_digest(files->gw, part);
 	struct frontend *f = files->gw->frontend;
 	const char *alarm = NULL;
@@ -223,7 +265,7 @@ static void send_report(struct revision_files *files, const struct files_report 
 /* Return the entry of a process that has sent a valid message about its files. */
 static struct agreement_peer *note_sender(struct gateway *gw, uint64_t from)
 {
-	gw->revision_files->compared = true;
+	gw->revision_files->any_member_has_files = true;
 	return agreement_touch(&gw->revision_files->agreement, from, frontend_now_us(gw->frontend));
 }
 
@@ -241,7 +283,7 @@ static void receive_report(struct gateway *gw, uint64_t from, struct cursor c)
 	(void)snprintf(report.node, sizeof report.node, "%.*s", (int)c.left, (const char *)c.at);
 	peer = note_sender(gw, from);
 	if (peer->report.node[0] == '\0') /* it may be waiting for this node's report */
-		gw->revision_files->reported = false;
+		gw->revision_files->is_report_urgent = true;
 	peer->report = report;
 }
 
@@ -275,22 +317,22 @@ static void on_adoption_done(void *arg, const struct revision_change_result *res
 {
 	struct revision_files *files = arg;
 
-	files->adopting = false;
-	files->failures++;
-	files->next_adoption_us =
-	    files->polled_us + backoff_delay(RETRY_US, files->failures, RETRY_MAX_US);
-	(void)snprintf(files->last_error, ERROR_MAX, "%s", result->error);
+	files->adoption.is_running = false;
+	files->adoption.failures++;
+	files->adoption.due_us =
+	    files->polled_us + backoff_delay(RETRY_US, files->adoption.failures, RETRY_MAX_US);
+	(void)snprintf(files->adoption.error, ERROR_MAX, "%s", result->error);
 }
 
 /* Returns false if the caller must try again later. */
 static bool start_adoption(struct revision_files *files, struct revision_change *change)
 {
-	if (files->adopting || files->polled_us < files->next_adoption_us)
+	if (files->adoption.is_running || files->polled_us < files->adoption.due_us)
 		return false;
 	change->via = "file";
 	change->author = files->members.names[files->members.self];
 	revision_change_start(files->gw, change, on_adoption_done, files);
-	files->adopting = true;
+	files->adoption.is_running = true;
 	return true;
 }
 
@@ -321,9 +363,9 @@ static struct files_report report_files(struct revision_files *files)
 		own.digests[p] = files->parts[p].digest;
 		own.states[p] = (uint8_t)judge_file(files, p);
 	}
-	if (!files->reported || files->polls % POLLS_PER_ROUND == 0)
+	if (files->is_report_urgent || files->polls % POLLS_PER_ROUND == 0)
 		send_report(files, &own);
-	files->reported = true;
+	files->is_report_urgent = false;
 	return own;
 }
 
@@ -349,8 +391,8 @@ static void adopt_files(struct revision_files *files, struct buf *status)
 		return;
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++)
 		change.parts[p] = served_document(files->gw, p);
-	if (!start_adoption(files, &change) && files->last_error[0] != '\0')
-		buf_printf(status, "; %s", files->last_error);
+	if (!start_adoption(files, &change) && files->adoption.error[0] != '\0')
+		buf_printf(status, "; %s", files->adoption.error);
 }
 
 /* --- New members ----------------------------------------------------------------------------- */
@@ -373,7 +415,7 @@ void revision_files_on_admitted(struct frontend_request *request)
 	}
 	files->is_new_member = true;
 	revision_withhold_files(gw, true);
-	if (revision_withholds_files(gw))
+	if (find_mode(gw) == FILES_WITHHELD)
 		access_withdraw(gw);
 }
 
@@ -383,7 +425,7 @@ static void drop_earlier_servers(struct revision_files *files)
 {
 	const struct watched_file *file = &files->parts[REVISION_SERVERS];
 
-	if (file->path == NULL || !revision_withholds_files(files->gw))
+	if (file->path == NULL || find_mode(files->gw) != FILES_WITHHELD)
 		return;
 	(void)upstream_set_apply(files->gw->config.upstreams, file->document, true);
 	serve_file(files->gw, REVISION_SERVERS);
@@ -396,7 +438,7 @@ static void compare_with_members(struct revision_files *files, struct buf *statu
 
 	if (agreement_has_match(&files->agreement, &files->members, &own, files->polled_us)) {
 		files->is_new_member = false;
-		files->reported = false;
+		files->is_report_urgent = true;
 		drop_earlier_servers(files);
 		revision_withhold_files(files->gw, false);
 		serve_file(files->gw, REVISION_RULES);
@@ -423,9 +465,9 @@ static void on_members(struct replica_request *req, const struct ipc_reply *repl
 static bool gather_inputs(struct revision_files *files)
 {
 	struct gateway *gw = files->gw;
-	const bool has_revision = revision_current(gw).number != 0;
+	const bool has_revision = find_mode(gw) == FILES_SUPERSEDED;
 
-	if (files->edits == NULL || (!files->compared && !has_revision) ||
+	if (files->edits == NULL || (!files->any_member_has_files && !has_revision) ||
 	    !frontend_is_serving(gw->frontend))
 		return false;
 	if (files->members_query.id == 0 && (!has_revision || files->members.cluster_id == 0))
@@ -434,7 +476,7 @@ static bool gather_inputs(struct revision_files *files)
 	if (!gw->digest_key_known || files->members.cluster_id == 0 ||
 	    (revision_is_supported(gw) && !revision_is_confirmed(gw)))
 		return false;
-	files->has_inputs = true;
+	files->has_had_inputs = true;
 	return true;
 }
 
@@ -451,6 +493,9 @@ static void check_edits(struct revision_files *files, struct buf *status)
 {
 	struct file_contents contents[REVISION_PARTS];
 
+	/* A node that has lost its quorum still reports edits, by the last revision it knows. */
+	if (!files->has_had_inputs)
+		return;
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		const struct watched_file *file = &files->parts[p];
 
@@ -459,7 +504,7 @@ static void check_edits(struct revision_files *files, struct buf *status)
 		                                     .document = file->document,
 		                                     .error = file->error,
 		                                     .missing = file->missing,
-		                                     .followed = file->followed,
+		                                     .followed = file->was_followed,
 		                                     .brought = files->is_new_member};
 	}
 	file_edits_check(files->edits, files->members.cluster_id, contents, status);
@@ -475,18 +520,28 @@ static void update_status(struct revision_files *files, const char *text)
 	                     sizeof files->status);
 }
 
+static void follow_files(struct revision_files *files, bool has_inputs, struct buf *status)
+{
+	if (!files->any_member_has_files)
+		return;
+	buf_printf(status, "this node follows its files");
+	/* A single node's first `apply` adopts them. */
+	if (has_inputs && files->members.n > 1)
+		adopt_files(files, status);
+	else
+		buf_printf(status, ", because there is no revision");
+}
+
 void revision_files_tick(struct gateway *gw)
 {
 	struct revision_files *files = gw->revision_files;
-	const bool withholds = revision_withholds_files(gw);
-	const bool follows =
-	    revision_current(gw).number == 0 && revision_is_confirmed(gw) && !withholds;
+	const enum files_mode mode = find_mode(gw);
 	AUTO_BUF status = buf_with_limit(SIZE_MAX);
-	bool is_current;
+	bool has_inputs;
 
-	for (enum revision_part p = 0; follows && p < REVISION_PARTS; p++)
-		files->parts[p].followed =
-		    files->parts[p].served && files->parts[p].document != NULL;
+	for (enum revision_part p = 0; mode == FILES_FOLLOWED && p < REVISION_PARTS; p++)
+		files->parts[p].was_followed =
+		    files->parts[p].is_accepted && files->parts[p].document != NULL;
 	if (frontend_now_us(gw->frontend) - files->polled_us < POLL_INTERVAL_US)
 		return;
 	files->polled_us = frontend_now_us(gw->frontend);
@@ -495,20 +550,23 @@ void revision_files_tick(struct gateway *gw)
 		poll_file(files, p);
 		compare_served(files, p);
 	}
-	is_current = gather_inputs(files);
-	if (files->has_inputs)
+	has_inputs = gather_inputs(files);
+	if (files->has_had_inputs)
 		update_digests(files);
-	if (withholds && is_current)
-		compare_with_members(files, &status);
-	/* A node that has lost its quorum still reports edits, by the last revision it knows. */
-	if (files->has_inputs && !withholds)
+	switch (mode) {
+	case FILES_WITHHELD:
+		if (has_inputs)
+			compare_with_members(files, &status);
+		break;
+	case FILES_FOLLOWED:
 		check_edits(files, &status);
-	if (follows && files->compared)
-		buf_printf(&status, "this node follows its files");
-	if (follows && is_current && files->members.n > 1)
-		adopt_files(files, &status);
-	else if (follows && files->compared)
-		buf_printf(&status, ", because there is no revision");
+		follow_files(files, has_inputs, &status);
+		break;
+	case FILES_UNCONFIRMED:
+	case FILES_SUPERSEDED:
+		check_edits(files, &status);
+		break;
+	}
 	update_status(files, buf_text(&status));
 }
 
@@ -519,15 +577,16 @@ void revision_files_open(struct gateway *gw, struct uv_loop_s *loop)
 
 	gw->revision_files = files;
 	files->gw = gw;
+	files->is_report_urgent = true;
 	files->members_query.on_reply = on_members;
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		struct watched_file *file = &files->parts[p];
 
-		*file = (struct watched_file){.document = json_null(), .served = true};
+		*file = (struct watched_file){.document = json_null(), .is_accepted = true};
 		if (paths[p] == NULL || paths[p][0] == '\0')
 			continue;
 		file->watch = file_watch_open(loop, paths[p]);
-		files->compared = true;
+		files->any_member_has_files = true;
 		file->path = paths[p];
 		(void)read_file(file);
 		if (p == REVISION_RULES) /* the node has already loaded the servers */
