@@ -1,3 +1,21 @@
+/* A call can be stuck while every node looks healthy, so that nothing else would ever end it. This
+ * file keeps no state machine of its own. On every tick, find_wait() derives from the call's state
+ * (call.h) what it is waiting for. The time is added to call->waits, and at the limit (timeout.h):
+ *
+ *   OWNER     No node has accepted it. It is routed again, which fails it.
+ *   COMMIT    A journal event is not committed. Its listeners are released, to try another node.
+ *   FOLLOWED  Another node executes it. There is no limit, unless that node says that it does not
+ *             have the call, which makes the call *orphaned*. After a grace period, this node then
+ *             claims it.
+ *   INPUT     Its provider waits for the client's answer. It ends with an error.
+ *   NONE      Its provider or its owner works on it and enforces the timeout, or it is done.
+ *
+ * Two more timers run beside that wait. A running call renews its journal, so that this does not
+ * expire, and a call stops waiting for a late outcome (late_outcome.h) after its longest duration.
+ *
+ * Invariant: a call only waits without a limit while some node or provider is responsible for
+ * ending it. Time in which this process was paused counts as one slow tick, and time in which it is
+ * fenced does not count. */
 #include "gateway/call/deadline.h"
 
 #include <string.h>
@@ -23,7 +41,12 @@ enum {
 	DELAY_MIN_US = 1000000,   /* a shorter delay of a request is ordinary latency */
 };
 
+enum wait_kind { WAIT_NONE, WAIT_OWNER, WAIT_COMMIT, WAIT_FOLLOWED, WAIT_INPUT };
+
 #define UNANSWERED_MESSAGE "the server asked the user for input and got no answer in time"
+#define UNANSWERED_MUTATION_MESSAGE \
+	UNANSWERED_MESSAGE          \
+	    ". Outcome unknown: the call may have taken effect. Check before retrying"
 
 /* The call is held by a drain, or declined by each node that it is sent to. In that case it is
  * about to be routed again anyway. */
@@ -88,7 +111,7 @@ static void wait_for_executor(struct gateway_call *call, int64_t elapsed_us)
 		gateway_call_claim(call, call->journal.owner, call->journal.claims, true);
 		gateway_call_shorten_claim_wait(call);
 	} else if (call->forward.relay == 0) {
-		call->forward.target = 0;
+		call->forward.target = 0; /* ask again */
 	}
 	gateway_call_continue(call);
 }
@@ -142,9 +165,7 @@ static void wait_for_input(struct gateway_call *call, int64_t elapsed_us)
 	if (gateway_call_answer_is_overdue(call)) {
 		call->invocation.timed_out = call->invocation.unanswered = true;
 		gateway_call_finish_tool_error(call, call->retryable ? UNANSWERED_MESSAGE
-		                                                     : UNANSWERED_MESSAGE
-		                                         ". Outcome unknown: the call may have "
-		                                         "taken effect. Check before retrying");
+		                                                     : UNANSWERED_MUTATION_MESSAGE);
 	} else if (is_superseded(call)) {
 		gateway_call_drop_attempt(call, "the client sent the call again");
 		gateway_call_enter(call, CALL_DONE);
@@ -171,6 +192,29 @@ static void keep_journal(struct gateway_call *call, int64_t elapsed_us)
 	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_RENEW});
 }
 
+static enum wait_kind find_wait(const struct gateway_call *call)
+{
+	switch (call->state) {
+	case CALL_ROUTING:
+		return WAIT_OWNER;
+	case CALL_FORWARDED: /* the relay is open unless the owner has declined the call */
+		return call->forward.relay == 0 ? WAIT_OWNER : WAIT_NONE;
+	case CALL_BEGINNING:
+	case CALL_CLAIMING:
+	case CALL_COMPLETING:
+		return WAIT_COMMIT;
+	case CALL_FOLLOWING:
+		return WAIT_FOLLOWED;
+	case CALL_RUNNING:
+		return call->on_input != NULL ? WAIT_INPUT : WAIT_NONE;
+	case CALL_NEW:
+	case CALL_DONE:
+	case CALL_STATES:
+		break;
+	}
+	return WAIT_NONE;
+}
+
 static void check_call(struct gateway_call *call, void *arg)
 {
 	const int64_t elapsed_us = *(const int64_t *)arg;
@@ -179,16 +223,22 @@ static void check_call(struct gateway_call *call, void *arg)
 		call->waits.executor_us = 0;
 	if (call->state == CALL_RUNNING && call->replication == CALL_JOURNALED)
 		keep_journal(call, elapsed_us);
-	if (call->state == CALL_ROUTING ||
-	    (call->state == CALL_FORWARDED && call->forward.relay == 0))
+	switch (find_wait(call)) {
+	case WAIT_NONE:
+		break;
+	case WAIT_OWNER:
 		wait_for_owner(call, elapsed_us);
-	else if (call->state == CALL_BEGINNING || call->state == CALL_CLAIMING ||
-	         call->state == CALL_COMPLETING)
+		break;
+	case WAIT_COMMIT:
 		wait_for_commit(call, elapsed_us);
-	else if (call->state == CALL_FOLLOWING)
+		break;
+	case WAIT_FOLLOWED:
 		wait_as_follower(call, elapsed_us);
-	else if (call->on_input != NULL)
+		break;
+	case WAIT_INPUT:
 		wait_for_input(call, elapsed_us);
+		break;
+	}
 	if (call->awaits_late_outcome)
 		wait_for_late_outcome(call, elapsed_us);
 }
