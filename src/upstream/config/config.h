@@ -64,7 +64,8 @@ struct upstream_config {
 	int64_t idle_timeout_ms; /* an unshared instance stops when idle this long; 0 for never */
 	bool forward_roots;      /* the upstream may request its client's roots */
 	enum upstream_scope scope;
-	/* See config/user_values.h. Both are NULL if the upstream has no per-user values. */
+	/* {NAME: TEMPLATE} and {NAME: VALUE}; see config/user_values.c. Both are NULL if the
+	 * upstream has no per-user values. */
 	json_t *user_templates;
 	json_t *discovery_values;
 	bool needs_secret;      /* a template has ${user:secret} */

@@ -1,8 +1,24 @@
-/* A recorded value is an array of parts. A string is literal text, true stands for the user name,
- * false for an identity token, {"secret": NAME} for a secret that the user has stored, and
- * {"dir": DIR} for the user's file. Parts are concatenated and never expanded again, so neither a
- * name nor a secret can introduce a reference.
- */
+/* A variable or header may depend on the caller, whose name and secrets are hostile input. Its text
+ * is therefore parsed once, before any user is known, and goes through these steps:
+ *
+ *   1. user_values_add() splits it into a *template*, a sequence of parts (struct part). Ordinary
+ *      variables are expanded now, and become literal text.
+ *   2. user_values_finish_config() checks the templates against the rest of the entry. It also
+ * reads "discovery", which has their values for an instance that belongs to no user.
+ *   3. For a user's call, user_values_compute() concatenates the parts of each template. A missing
+ *      secret or an unsafe name denies the call.
+ *   4. A template with ${user:jwt} is *signed*. Step 3 omits it, because its token expires, and the
+ *      transport calls user_values_write_signed() for each request.
+ *
+ * There is no other state: the instance keeps the computed values, and decides when to repeat
+ * step 3.
+ *
+ * Invariant: the result of concatenation is never expanded again, so neither a name nor a secret
+ * can introduce a reference. Every secret is registered for redaction before it is used.
+ *
+ * A template is kept as a JSON array, because open transports share it by reference while
+ * rotation.c replaces its literal text. That text is a JSON string. The other parts are private to
+ * this file, and only new_reference() and part_at() know their encoding. */
 #include "upstream/config/user_values.h"
 
 #include <ctype.h>
@@ -33,6 +49,46 @@ enum { PERSONAL_SECRETS_MAX = 4096 };
 static const char name_reference[] = "${user:name}";
 static const char file_reference[] = "${user:file:";
 
+enum part_kind {
+	PART_LITERAL,
+	PART_NAME,   /* ${user:name} */
+	PART_JWT,    /* ${user:jwt} */
+	PART_SECRET, /* ${user:secret:NAME}, which the user has stored */
+	PART_FILE,   /* ${user:file:DIRECTORY} */
+};
+
+/* One part of a template. */
+struct part {
+	enum part_kind kind;
+	const char *text; /* the literal text, NAME or DIRECTORY, or else ""; borrowed */
+};
+
+/* --- Templates ------------------------------------------------------------------------------- */
+
+static json_t *new_reference(enum part_kind kind, const char *text)
+{
+	return json_pack("{s:i, s:o}", "kind", (int)kind, "text", json_string_nocheck(text));
+}
+
+static struct part part_at(const json_t *parts, size_t index)
+{
+	const json_t *stored = json_array_get(parts, index);
+
+	if (json_is_string(stored))
+		return (struct part){PART_LITERAL, json_string_value(stored)};
+	return (struct part){(enum part_kind)json_get_int(stored, "kind"),
+	                     json_string_value(json_object_get(stored, "text"))};
+}
+
+static size_t count_parts(const json_t *parts, enum part_kind kind)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < json_array_size(parts); i++)
+		count += part_at(parts, i).kind == kind;
+	return count;
+}
+
 /* --- Configuration --------------------------------------------------------------------------- */
 
 bool user_values_has_reference(const struct upstream_config *config, const json_t *value)
@@ -62,16 +118,16 @@ static enum status parse_reference(struct upstream_config *config, const char *t
 {
 	const size_t prefix = sizeof file_reference - 1;
 	char secret[33] = "token";
-	json_t *dir = NULL;
+	json_auto_t *dir = NULL;
 	int end = 0;
 	enum status st;
 
 	if (len == sizeof name_reference - 1 && memcmp(text, name_reference, len) == 0) {
-		*ret = json_true();
+		*ret = new_reference(PART_NAME, "");
 		return ST_OK;
 	}
 	if (len == strlen(USER_JWT_REFERENCE) && memcmp(text, USER_JWT_REFERENCE, len) == 0) {
-		*ret = json_false();
+		*ret = new_reference(PART_JWT, "");
 		return ST_OK;
 	}
 	(void)sscanf(text, "${user:secret%n:%32[A-Za-z0-9_-]%n", &end, secret, &end);
@@ -81,7 +137,7 @@ static enum status parse_reference(struct upstream_config *config, const char *t
 		config->needs_secret = true;
 		(void)json_object_set_new(json_object_get(config->wanted_secrets, "fields"), secret,
 		                          json_object());
-		*ret = json_pack("{s:s}", "secret", secret);
+		*ret = new_reference(PART_SECRET, secret);
 		return ST_OK;
 	}
 	if (len <= prefix + 1 || memcmp(text, file_reference, prefix) != 0)
@@ -93,26 +149,22 @@ static enum status parse_reference(struct upstream_config *config, const char *t
 		    "");
 	st = expand_part(config, text + prefix, len - prefix - 1, &dir, reason);
 	if (st == ST_OK)
-		*ret = json_pack("{s:o}", "dir", dir);
+		*ret = new_reference(PART_FILE, json_string_value(dir));
 	return st;
 }
 
 bool user_values_is_signed(const json_t *parts)
 {
-	for (size_t i = 0; i < json_array_size(parts); i++) {
-		if (json_is_false(json_array_get(parts, i)))
-			return true;
-	}
-	return false;
+	return count_parts(parts, PART_JWT) > 0;
 }
 
 void user_values_write_signed(const json_t *parts, struct bytes_view token, struct buf *out)
 {
 	for (size_t i = 0; i < json_array_size(parts); i++) {
-		const char *literal = json_string_value(json_array_get(parts, i));
+		const struct part part = part_at(parts, i);
 
-		if (literal != NULL)
-			buf_printf(out, "%s", literal);
+		if (part.kind == PART_LITERAL)
+			buf_printf(out, "%s", part.text);
 		else
 			buf_bytes(out, token.at, token.len);
 	}
@@ -149,7 +201,7 @@ static enum status check_signed_header(struct upstream_config *config, const cha
                                        const json_t *parts, char *reason)
 {
 	AUTO_BUF example = buf_with_limit(VARIABLE_BYTES_MAX);
-	size_t n_references = 0;
+	const size_t n_references = json_array_size(parts) - count_parts(parts, PART_LITERAL);
 
 	if (config->url == NULL)
 		return upstream_config_error(
@@ -157,8 +209,6 @@ static enum status check_signed_header(struct upstream_config *config, const cha
 		    "${user:jwt} expires within minutes, so it works only in the \"headers\" of an "
 		    "HTTP upstream; use ${user:name} in ",
 		    name);
-	for (size_t i = 0; i < json_array_size(parts); i++)
-		n_references += !json_is_string(json_array_get(parts, i));
 	if (n_references > 1)
 		return upstream_config_error(reason,
 		                             "${user:jwt} must be the only ${user:...} in its "
@@ -396,13 +446,13 @@ void user_values_check_files(const struct upstream_config *config)
 
 	json_object_foreach (config->user_templates, name, parts) {
 		for (size_t i = 0; i < json_array_size(parts); i++) {
-			const char *dir =
-			    json_string_value(json_object_get(json_array_get(parts, i), "dir"));
-			json_t *path =
-			    dir == NULL ? NULL : upstream_absolute_path(config->file, dir);
+			const struct part part = part_at(parts, i);
+			json_auto_t *path = NULL;
 
+			if (part.kind != PART_FILE)
+				continue;
+			path = upstream_absolute_path(config->file, part.text);
 			check_file_names(config, json_string_value(path));
-			json_decref(path);
 		}
 	}
 }
@@ -441,18 +491,17 @@ static bool append_secret(struct upstream_config *config, const char *dir, const
  * either, as in a list of paths or before a query. */
 static bool name_escapes_path(const struct upstream_config *config, json_t *parts, const char *user)
 {
-	bool has_name = false;
 	bool is_path = false;
-	json_t *part;
-	size_t i;
 
-	json_array_foreach (parts, i, part) {
-		has_name = has_name || json_is_true(part);
-		is_path = is_path ||
-		          (json_is_string(part) && strchr(json_string_value(part), '/') != NULL);
+	for (size_t i = 0; i < json_array_size(parts); i++) {
+		const struct part part = part_at(parts, i);
+
+		if (part.kind == PART_LITERAL && strchr(part.text, '/') != NULL)
+			is_path = true;
 	}
-	return has_name && (is_path || config->url == NULL) &&
-	       (user[0] == '.' || strpbrk(user, is_path ? "/\\:;,?#%&*\" " : "/") != NULL);
+	if (count_parts(parts, PART_NAME) == 0 || (!is_path && config->url != NULL))
+		return false;
+	return user[0] == '.' || strpbrk(user, is_path ? "/\\:;,?#%&*\" " : "/") != NULL;
 }
 
 /* Return a new string for a header that has only the name. MCP encodes only whole values. */
@@ -464,6 +513,29 @@ static json_t *encode_name(const char *user)
 	return json_string(buf_text(&text));
 }
 
+/* Append a part's value for a user, whose stored secrets are {NAME: VALUE}. Returns false if it is
+ * a file that cannot be used. */
+static bool append_part(struct upstream_config *config, struct part part, const char *user,
+                        const json_t *stored, json_t **secrets, struct buf *b)
+{
+	switch (part.kind) {
+	case PART_LITERAL:
+		buf_printf(b, "%s", part.text);
+		break;
+	case PART_NAME:
+		buf_printf(b, "%s", user);
+		break;
+	case PART_SECRET: /* user_values_compute() has checked that it exists */
+		buf_printf(b, "%s", json_string_value(json_object_get(stored, part.text)));
+		break;
+	case PART_FILE:
+		return append_secret(config, part.text, user, secrets, b);
+	case PART_JWT: /* signed templates are not computed */
+		break;
+	}
+	return true;
+}
+
 /* Return the value of one variable or header as a new JSON string, or NULL. */
 static json_t *compute_value(struct upstream_config *config, const char *name, const char *user,
                              const json_t *stored, json_t **secrets, char *reason)
@@ -472,12 +544,10 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 	const uint64_t timeouts = path_io_history()->timeouts;
 	json_t *value = NULL;
 	bool found = true;
-	json_t *part;
 	AUTO_BUF b = buf_with_limit(VARIABLE_BYTES_MAX);
-	size_t i;
 
 	if (config->url != NULL && json_array_size(parts) == 1 &&
-	    json_is_true(json_array_get(parts, 0)))
+	    part_at(parts, 0).kind == PART_NAME)
 		return encode_name(user);
 	if (name_escapes_path(config, parts, user)) {
 		(void)snprintf(
@@ -488,17 +558,8 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 		    user, name);
 		return NULL;
 	}
-	json_array_foreach (parts, i, part) {
-		const char *dir = json_opt_str(part, "dir");
-		const json_t *secret = json_object_get(stored, json_opt_str(part, "secret"));
-
-		if (dir != NULL)
-			found = found && append_secret(config, dir, user, secrets, &b);
-		else if (json_is_object(part))
-			buf_printf(&b, "%s", json_string_value(secret));
-		else
-			buf_printf(&b, "%s", json_is_true(part) ? user : json_string_value(part));
-	}
+	for (size_t i = 0; found && i < json_array_size(parts); i++)
+		found = append_part(config, part_at(parts, i), user, stored, secrets, &b);
 	if (path_io_history()->timeouts != timeouts)
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
 		               "cannot read the secret of user \"%s\": %s; retry later", user,
