@@ -1,3 +1,19 @@
+/* A *pin* is the digest of a definition that an operator has reviewed: a tool, a prompt or a
+ * server's instructions. A *mismatch* (catalog/mismatches.h) is a definition that has no pin. Other
+ * files withhold it if pins are enforced. This one makes sure that an operator can see it, even if
+ * only one client's short session received it. A mismatch is:
+ *
+ *   new       from when an instance or the catalog receives the definition. pin_review_poll() also
+ *             checks all known definitions after the lists or the pins have changed.
+ *   reported  once the next poll has logged it and passed it to the caller. It keeps the alarm on.
+ *   gone      if it is no longer listed when MISMATCH_RETENTION_MS have passed since it was last
+ *             seen. If it is still listed then, that time starts again. A change of the server's
+ *             entry also clears all mismatches, and is the only end for one without a digest.
+ *
+ * Invariant: a mismatch is reported once, and only reported again if it returns after it was gone.
+ *
+ * pin_review_definitions() answers `erlmcp-admin pin`. It combines the catalog, the overrides of
+ * clients' instances, and the definitions that the mismatches have kept. */
 #include "upstream/pin_review.h"
 
 #include "lib/base/json_text.h"
@@ -49,20 +65,28 @@ static void visit_item(const struct visitor *visitor, enum pin_kind kind, const 
 	visitor->visit(visitor->arg, up, kind, plain, home);
 }
 
-/* The catalog's lists are arrays, and a client's overrides are objects. */
-static void visit_lists(const struct visitor *visitor, const struct list_set *lists)
+static void visit_catalog(const struct visitor *visitor, const struct list_set *lists)
 {
 	for (enum pin_kind kind = 0; kind < PIN_INSTRUCTIONS; kind++) {
-		json_t *list = lists->kinds[list_kind(kind)].items;
-		const char *home = json_string_value(lists->kinds[list_kind(kind)].home);
-		const char *name;
+		const struct list *list = &lists->kinds[list_kind(kind)];
 		json_t *item;
 		size_t i;
 
-		json_array_foreach (list, i, item)
-			visit_item(visitor, kind, item, home);
-		json_object_foreach (list, name, item)
-			visit_item(visitor, kind, item, home);
+		json_array_foreach (list->items, i, item)
+			visit_item(visitor, kind, item, json_string_value(list->home));
+	}
+}
+
+/* Unlike the catalog's lists, overrides are indexed by name. */
+static void visit_overrides(const struct visitor *visitor, const struct list_set *overrides)
+{
+	for (enum pin_kind kind = 0; kind < PIN_INSTRUCTIONS; kind++) {
+		const struct list *list = &overrides->kinds[list_kind(kind)];
+		const char *name;
+		json_t *item;
+
+		json_object_foreach (list->items, name, item)
+			visit_item(visitor, kind, item, json_string_value(list->home));
 	}
 }
 
@@ -71,13 +95,13 @@ static void visit_definitions(struct upstream *up, definition_cb visit, void *ar
 	const struct visitor visitor = {up, visit, arg};
 
 	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++) {
-		visit_lists(&visitor, &upstream_lists(up)->generations[gen]);
+		visit_catalog(&visitor, &upstream_lists(up)->generations[gen]);
 		visit_item(&visitor, PIN_INSTRUCTIONS, upstream_sent_instructions(up, gen),
 		           upstream_instructions_home(up, gen));
 	}
 	QUEUE_EACH (const struct instance, inst, &up->instances, link) {
 		for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
-			visit_lists(&visitor, &inst->lists.overrides.generations[gen]);
+			visit_overrides(&visitor, &inst->lists.overrides.generations[gen]);
 	}
 }
 
@@ -94,6 +118,7 @@ static void add_definition(void *all, struct upstream *up, enum pin_kind kind, j
 		(void)json_object_set(json_object_get(all, "unpinned"), digest.text, json_true());
 }
 
+/* Return those that are listed now, in the format of pin_review_definitions(). */
 static json_t *current_definitions(struct upstream *up)
 {
 	json_t *all =
@@ -101,11 +126,6 @@ static json_t *current_definitions(struct upstream *up)
 
 	visit_definitions(up, add_definition, all);
 	return all;
-}
-
-static enum pin_kind kind_of(const json_t *mismatch)
-{
-	return (enum pin_kind)json_get_int(mismatch, "kind");
 }
 
 json_t *pin_review_definitions(struct provider *provider)
@@ -117,14 +137,14 @@ json_t *pin_review_definitions(struct provider *provider)
 	    upstream_list(up, MCP_GENERATION_SESSION, CATALOG_PROMPT)->state != LIST_ABSENT &&
 	    !upstream_is_own_connect_tool(up, json_array_get(tools, 0));
 	json_t *all = current_definitions(up);
-	const char *digest;
-	json_t *mismatch;
+	const struct visitor visitor = {up, add_definition, all};
 
-	json_object_foreach (up->mismatches, digest, mismatch) {
-		visit_item(&(struct visitor){up, add_definition, all}, kind_of(mismatch),
-		           json_object_get(mismatch, "definition"), NULL);
-		if (json_object_get(json_object_get(all, pin_kind_key(kind_of(mismatch))),
-		                    digest) == NULL)
+	for (const struct mismatch *mismatch = up->mismatches; mismatch != NULL;
+	     mismatch = mismatch->next) {
+		const json_t *of_kind = json_object_get(all, pin_kind_key(mismatch->kind));
+
+		visit_item(&visitor, mismatch->kind, mismatch->definition, NULL);
+		if (json_object_get(of_kind, mismatch->digest.text) == NULL)
 			(void)json_object_set(all, "incomplete", json_true());
 	}
 	(void)json_object_set_new(all, "listed", json_boolean(is_listed));
@@ -134,19 +154,18 @@ json_t *pin_review_definitions(struct provider *provider)
 
 /* --- Mismatches ------------------------------------------------------------------------------- */
 
-static void report_mismatch(const struct upstream *up, const json_t *mismatch,
+static void report_mismatch(const struct upstream *up, const struct mismatch *mismatch,
                             pin_mismatch_cb report, void *arg)
 {
-	const char *name = json_get_str(mismatch, "name");
-	const char *digest = json_get_str(mismatch, "digest");
-	const bool is_new =
-	    json_array_size(pins_find(up->config->pins, kind_of(mismatch), name)) == 0;
+	const char *name = mismatch->name;
+	const char *digest = mismatch->digest.text;
+	const bool is_new = json_array_size(pins_find(up->config->pins, mismatch->kind, name)) == 0;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	size_t name_len;
 
 	buf_printf(&text, "%s: ", up->config->name);
 	name_len = text.len;
-	buf_printf(&text, "%s%s", pin_kind_key(kind_of(mismatch)), name[0] == '\0' ? "" : ".");
+	buf_printf(&text, "%s%s", pin_kind_key(mismatch->kind), name[0] == '\0' ? "" : ".");
 	printable_ascii(&text, name);
 	buf_printf(&text, ": %s, %s (%s)", is_new ? "not pinned" : "changed",
 	           up->config->enforces_pins ? "withheld" : "still served",
@@ -158,26 +177,33 @@ static void report_mismatch(const struct upstream *up, const json_t *mismatch,
 	report(arg, buf_text(&text));
 }
 
-/* Definitions without a digest are not in `current`, so only a new configuration resolves them. */
+/* Nothing shows whether a definition without a digest is still listed, so it never expires. */
+static bool is_due_for_review(const struct mismatch *mismatch, int64_t now_ms)
+{
+	return mismatch->digest.text[0] != '\0' &&
+	       now_ms - mismatch->seen_ms >= MISMATCH_RETENTION_MS;
+}
+
 static void expire_mismatches(struct upstream *up)
 {
 	const int64_t now_ms = upstream_set_now_ms(up->set);
+	struct mismatch **link = &up->mismatches;
 	json_auto_t *current = NULL;
-	const char *digest;
-	json_t *mismatch;
-	void *next;
 
-	json_object_foreach_safe(up->mismatches, next, digest, mismatch)
-	{
-		if (digest[0] == '\0' ||
-		    now_ms - json_get_int(mismatch, "seen_ms") < MISMATCH_RETENTION_MS)
+	while (*link != NULL) {
+		struct mismatch *mismatch = *link;
+
+		if (!is_due_for_review(mismatch, now_ms)) {
+			link = &mismatch->next;
 			continue;
+		}
 		if (current == NULL)
 			current = current_definitions(up);
-		if (json_object_get(json_object_get(current, "unpinned"), digest) != NULL)
-			(void)json_object_set_new(mismatch, "seen_ms", json_integer(now_ms));
+		if (json_object_get(json_object_get(current, "unpinned"), mismatch->digest.text) !=
+		    NULL)
+			mismatch->seen_ms = now_ms;
 		else
-			(void)json_object_del(up->mismatches, digest);
+			mismatches_remove(link);
 	}
 }
 
@@ -193,21 +219,19 @@ const char *pin_review_poll(struct upstream_set *set, pin_mismatch_cb report, vo
 	const char *first = NULL;
 
 	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
-		const char *digest;
-		json_t *mismatch;
-
 		if (up->removed || up->config->pins == NULL)
 			continue;
 		if (!up->pins_reviewed)
 			visit_definitions(up, check_definition, NULL);
 		up->pins_reviewed = true;
-		json_object_foreach (up->mismatches, digest, mismatch) {
-			if (!json_get_bool(mismatch, "reported"))
+		for (struct mismatch *mismatch = up->mismatches; mismatch != NULL;
+		     mismatch = mismatch->next) {
+			if (!mismatch->is_reported)
 				report_mismatch(up, mismatch, report, arg);
-			(void)json_object_set_new(mismatch, "reported", json_true());
+			mismatch->is_reported = true;
 		}
 		expire_mismatches(up);
-		if (first == NULL && json_object_size(up->mismatches) > 0)
+		if (first == NULL && up->mismatches != NULL)
 			first = up->config->name;
 	}
 	return first;

@@ -7,6 +7,7 @@
 #include "lib/os/subprocess.h"
 #include "mcp/catalog.h"
 #include "upstream/catalog/catalog.h"
+#include "upstream/catalog/mismatches.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/health.h"
@@ -241,7 +242,7 @@ void upstream_free(struct upstream *up)
 	queue_remove(&up->link);
 	upstream_config_free(up->config);
 	upstream_catalog_free(up->catalog);
-	json_decref(up->mismatches);
+	mismatches_clear(up);
 	json_decref(up->move_reminders);
 	json_decref(up->logged_hints);
 	json_decref(up->refreshed_users);

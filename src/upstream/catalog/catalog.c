@@ -12,6 +12,7 @@
 #include "mcp/skill.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/list_notes.h"
+#include "upstream/catalog/mismatches.h"
 #include "upstream/catalog/overrides.h"
 #include "upstream/catalog/stamps.h"
 #include "upstream/config/config.h"
@@ -515,7 +516,7 @@ void upstream_rebuild_catalog(struct upstream *up)
 {
 	up->lists_fetched = false;
 	up->pins_reviewed = false;
-	(void)json_object_clear(up->mismatches);
+	mismatches_clear(up);
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
 		INPUT_SCOPE(upstream_source(up));
 

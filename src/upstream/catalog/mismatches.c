@@ -1,5 +1,9 @@
 #include "upstream/catalog/mismatches.h"
 
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/catalog.h"
 #include "mcp/footprint.h"
@@ -13,36 +17,56 @@ enum {
 	DEFINITION_BYTES_MAX = 32 << 10,
 };
 
-static json_t *new_record(enum pin_kind kind, const struct pin_digest *digest, json_t *definition,
-                          const char *home)
+static struct mismatch *mismatch_new(enum pin_kind kind, const struct pin_digest *digest,
+                                     json_t *definition, const char *home)
 {
 	json_auto_t *normal = pin_form_normalize(definition, home);
 	json_auto_t *compact = footprint_compact(normal != NULL ? normal : definition);
-	json_t *name = json_object_get(definition, "name");
+	const size_t name_bytes = payload_stored_bytes(json_object_get(definition, "name")).len;
+	struct mismatch *mismatch = xcalloc(1, sizeof *mismatch);
 
-	return json_pack("{s:i, s:s, s:O*, s:O*}", "kind", (int)kind, "digest", digest->text,
-	                 "name", payload_stored_bytes(name).len <= CATALOG_NAME_MAX ? name : NULL,
-	                 "definition",
-	                 payload_bytes(compact).len <= DEFINITION_BYTES_MAX ? compact : NULL);
+	mismatch->digest = *digest;
+	mismatch->kind = kind;
+	mismatch->name =
+	    xstrdup(name_bytes <= CATALOG_NAME_MAX ? json_get_str(definition, "name") : "");
+	if (payload_bytes(compact).len <= DEFINITION_BYTES_MAX)
+		mismatch->definition = json_incref(compact);
+	return mismatch;
 }
 
 bool mismatches_check(struct upstream *up, enum pin_kind kind, json_t *definition, const char *home)
 {
 	const json_t *pins = up->config->pins;
+	struct mismatch **link = &up->mismatches;
 	struct pin_digest digest;
+	size_t count = 0;
 
 	if (pins == NULL)
 		return false;
 	digest = pins_effective_digest(pins, kind, definition, home);
 	if (json_has_str(pins_find(pins, kind, json_get_str(definition, "name")), digest.text))
 		return false;
-	if (up->mismatches == NULL)
-		up->mismatches = json_object();
-	if (json_object_get(up->mismatches, digest.text) == NULL &&
-	    json_object_size(up->mismatches) < MISMATCHES_MAX)
-		(void)json_object_set_new(up->mismatches, digest.text,
-		                          new_record(kind, &digest, definition, home));
-	(void)json_object_set_new(json_object_get(up->mismatches, digest.text), "seen_ms",
-	                          json_integer(upstream_set_now_ms(up->set)));
+	for (; *link != NULL && strcmp((*link)->digest.text, digest.text) != 0; count++)
+		link = &(*link)->next;
+	if (*link == NULL && count < MISMATCHES_MAX)
+		*link = mismatch_new(kind, &digest, definition, home);
+	if (*link != NULL)
+		(*link)->seen_ms = upstream_set_now_ms(up->set);
 	return true;
+}
+
+void mismatches_remove(struct mismatch **link)
+{
+	struct mismatch *mismatch = *link;
+
+	*link = mismatch->next;
+	json_decref(mismatch->definition);
+	free(mismatch->name);
+	free(mismatch);
+}
+
+void mismatches_clear(struct upstream *up)
+{
+	while (up->mismatches != NULL)
+		mismatches_remove(&up->mismatches);
 }

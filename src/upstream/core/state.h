@@ -19,6 +19,7 @@ struct catalog_conflicts;
 struct confinement;
 struct health_tracker;
 struct http_pool;
+struct mismatch;
 struct output_history;
 struct output_log;
 struct package;
@@ -134,7 +135,7 @@ struct upstream {
 	json_t *refreshed_users;
 	int64_t refreshed_users_ms;
 
-	json_t *mismatches;   /* by digest; see catalog/mismatches.h; owned; may be NULL */
+	struct mismatch *mismatches; /* see catalog/mismatches.h; owned; NULL if there are none */
 	bool pins_reviewed;   /* by pin_review_poll(), since the lists or the pins last changed */
 	json_t *logged_hints; /* names of the tools whose hint was logged; owned; may be NULL */
 

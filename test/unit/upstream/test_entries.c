@@ -7,6 +7,7 @@
 #include "mcp/payload.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/list_notes.h"
+#include "upstream/catalog/mismatches.h"
 #include "upstream/catalog/overrides.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
@@ -125,13 +126,14 @@ static size_t count_mismatches(const char *name)
 	struct upstream up = {.set = &set, .config = &config};
 	struct instance inst = {.upstream = &up};
 	json_auto_t *lists = list_with(name);
-	json_auto_t *mismatches = NULL;
+	size_t count = 0;
 
 	upstream_config_read_plain_settings(&config);
 	record_digests(&inst, lists);
 	json_decref(inst.lists.digests[0]);
-	mismatches = up.mismatches;
-	return json_object_size(mismatches);
+	for (; up.mismatches != NULL; count++)
+		mismatches_remove(&up.mismatches);
+	return count;
 }
 
 /* Such an item is never served, and an operator could not end the alarm by pinning it. */

@@ -3,6 +3,7 @@
 
 #include "mcp/payload.h"
 #include "upstream/catalog/entries.h"
+#include "upstream/catalog/mismatches.h"
 #include "upstream/config/config.h"
 #include "upstream/config/pin_form.h"
 #include "upstream/config/pins.h"
@@ -59,7 +60,7 @@ static enum verdict classify(json_t *entry, const char *text)
 	if (tool != NULL)
 		verdict = tool->read_only ? READ_ONLY : MUTATING;
 	catalog_free(catalog);
-	json_decref(up.mismatches);
+	mismatches_clear(&up);
 	json_decref(entry);
 	return verdict;
 }
@@ -79,7 +80,7 @@ static bool instance_refuses(const char *text)
 	    pinning_find_refusal(&inst, &(struct catalog_entry){.kind = CATALOG_TOOL, .name = "a"},
 	                         MCP_GENERATION_SESSION);
 	json_decref(inst.lists.digests[0]);
-	json_decref(up.mismatches);
+	mismatches_clear(&up);
 	return refusal != NULL;
 }
 
@@ -190,7 +191,7 @@ TEST(failed_list_does_not_hide_a_changed_tool)
 	record_digests(&inst, failed);
 	assert_non_null(pinning_find_refusal(&inst, &tool, MCP_GENERATION_SESSION));
 	json_decref(inst.lists.digests[0]);
-	json_decref(up.mismatches);
+	mismatches_clear(&up);
 }
 
 TEST(only_reviewed_hints_count)
@@ -233,7 +234,7 @@ TEST(read_only_call_waits_until_the_instance_has_listed_its_tools)
 	assert_false(pinning_lacks_list(&inst, &tool, MCP_GENERATION_SESSION));
 	assert_true(pinning_lacks_list(&inst, &tool, MCP_GENERATION_SESSIONLESS));
 	json_decref(inst.lists.digests[0]);
-	json_decref(up.mismatches);
+	mismatches_clear(&up);
 }
 
 TEST(call_that_no_pin_affects_waits_for_no_list)
