@@ -33,6 +33,25 @@ const struct catalog_kind_names catalog_kinds[CATALOG_METHOD + 1] = {
     [CATALOG_METHOD] = {.list = "methods", .name = "name"},
 };
 
+/* This has no default, so that a new kind does not compile until someone has decided who may use
+ * it.
+ */
+enum catalog_category catalog_category_of(enum catalog_kind kind)
+{
+	switch (kind) {
+	case CATALOG_TOOL:
+		return CATEGORY_TOOLS;
+	case CATALOG_PROMPT:
+		return CATEGORY_PROMPTS;
+	case CATALOG_RESOURCE:
+	case CATALOG_TEMPLATE:
+	case CATALOG_SKILL:  /* its files are resources */
+	case CATALOG_METHOD: /* it could reach anything, so each check adds a rule of its own */
+		return CATEGORY_RESOURCES;
+	}
+	abort();
+}
+
 struct catalog *catalog_new(void)
 {
 	return xcalloc(1, sizeof(struct catalog));

@@ -27,8 +27,18 @@ enum catalog_kind {
 	CATALOG_METHOD = CATALOG_KINDS
 };
 
-/* The names that belong to one kind. A new kind of list needs a value above and a row in
- * catalog_kinds[]. It is then fetched, replicated and overridden like the others. */
+/* The patterns that select entries in access rules, in a server's filters and in tool sets. */
+enum catalog_category {
+	CATEGORY_TOOLS,     /* by name */
+	CATEGORY_PROMPTS,   /* by name */
+	CATEGORY_RESOURCES, /* by URI */
+};
+
+/* Return the category under which entries of a kind are authorized and filtered. */
+enum catalog_category catalog_category_of(enum catalog_kind kind);
+
+/* The names that belong to one kind. A new kind of list needs a value above, a category and a row
+ * in catalog_kinds[]. It is then fetched, replicated and overridden like the others. */
 struct catalog_kind_names {
 	const char *list;   /* key of the array in a list result, and its stored name */
 	const char *name;   /* key that identifies an entry */

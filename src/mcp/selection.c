@@ -8,9 +8,15 @@
 
 const json_t *selection_patterns(const json_t *selection, enum catalog_kind kind)
 {
-	const bool by_name = kind == CATALOG_TOOL || kind == CATALOG_PROMPT;
-
-	return json_object_get(selection, catalog_kind_name(by_name ? kind : CATALOG_RESOURCE));
+	switch (catalog_category_of(kind)) {
+	case CATEGORY_TOOLS:
+		return json_object_get(selection, "tools");
+	case CATEGORY_PROMPTS:
+		return json_object_get(selection, "prompts");
+	case CATEGORY_RESOURCES:
+		return json_object_get(selection, "resources");
+	}
+	return NULL;
 }
 
 static bool includes_everything(const json_t *selection)
@@ -33,7 +39,7 @@ bool selection_includes(const json_t *selection, enum catalog_kind kind, const c
 	patterns = selection_patterns(selection, kind);
 	if (name == NULL)
 		return json_array_size(patterns) > 0;
-	if (kind != CATALOG_TOOL && kind != CATALOG_PROMPT)
+	if (catalog_category_of(kind) == CATEGORY_RESOURCES)
 		return patterns_match_uri(patterns, name);
 	if (!patterns_match(patterns, name))
 		return false;

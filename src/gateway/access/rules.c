@@ -475,9 +475,15 @@ static bool matches_everything(const json_t *patterns)
 
 static enum rule_key key_of_kind(enum catalog_kind kind)
 {
-	if (kind == CATALOG_TOOL)
+	switch (catalog_category_of(kind)) {
+	case CATEGORY_TOOLS:
 		return KEY_TOOLS;
-	return kind == CATALOG_PROMPT ? KEY_PROMPTS : KEY_RESOURCES;
+	case CATEGORY_PROMPTS:
+		return KEY_PROMPTS;
+	case CATEGORY_RESOURCES:
+		return KEY_RESOURCES;
+	}
+	abort();
 }
 
 /* Operators copy names from their client, which shows them with the prefix, so an exclusion applies

@@ -1,6 +1,7 @@
 #include "gateway/call/authzen.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "gateway/core/session.h"
@@ -14,11 +15,15 @@
 
 static const char *resource_type(enum catalog_kind kind)
 {
-	if (kind == CATALOG_TOOL)
+	switch (catalog_category_of(kind)) {
+	case CATEGORY_TOOLS:
 		return "tool";
-	if (kind == CATALOG_PROMPT)
+	case CATEGORY_PROMPTS:
 		return "prompt";
-	return kind == CATALOG_METHOD ? "method" : "resource";
+	case CATEGORY_RESOURCES:
+		return kind == CATALOG_METHOD ? "method" : "resource";
+	}
+	abort();
 }
 
 /* Return a new JSON Schema that names the arguments of a tool or prompt. Returns NULL with a

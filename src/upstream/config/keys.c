@@ -511,27 +511,27 @@ static bool allows_prompt(const struct upstream_config *config, const json_t *pa
 	return patterns_match(patterns, name);
 }
 
-static const json_t *entry_filter(const struct upstream_config *config, enum catalog_kind kind)
-{
-	return json_object_get(config->entry, kind == CATALOG_PROMPT ? "prompts" : "resources");
-}
-
 bool upstream_allows(const struct upstream_config *config, enum catalog_kind kind, const char *name)
 {
-	if (kind == CATALOG_TOOL)
-		return allows_tool(config, name);
-	if (kind == CATALOG_METHOD || entry_filter(config, kind) == NULL)
+	const json_t *patterns;
+
+	if (kind == CATALOG_METHOD) /* the gateway refuses those that could evade a filter */
 		return true;
-	return kind == CATALOG_PROMPT ? allows_prompt(config, entry_filter(config, kind), name)
-	                              : patterns_match_uri(entry_filter(config, kind), name);
+	switch (catalog_category_of(kind)) {
+	case CATEGORY_TOOLS:
+		return allows_tool(config, name);
+	case CATEGORY_PROMPTS:
+		patterns = json_object_get(config->entry, "prompts");
+		return patterns == NULL || allows_prompt(config, patterns, name);
+	case CATEGORY_RESOURCES:
+		patterns = json_object_get(config->entry, "resources");
+		return patterns == NULL || patterns_match_uri(patterns, name);
+	}
+	return false;
 }
 
-bool upstream_config_has_filter(const struct upstream_config *config, enum catalog_kind kind)
+static bool has_tool_filter(const struct upstream_config *config)
 {
-	if ((kind == CATALOG_TOOL || kind == CATALOG_PROMPT) && config->enforces_pins)
-		return true;
-	if (kind != CATALOG_TOOL)
-		return entry_filter(config, kind) != NULL;
 	for (size_t k = 0; k < entry_key_count; k++) {
 		const json_t *list = json_object_get(config->entry, entry_keys[k].name);
 
@@ -540,6 +540,19 @@ bool upstream_config_has_filter(const struct upstream_config *config, enum catal
 			return true;
 	}
 	return false;
+}
+
+bool upstream_config_has_filter(const struct upstream_config *config, enum catalog_kind kind)
+{
+	switch (catalog_category_of(kind)) {
+	case CATEGORY_TOOLS:
+		return config->enforces_pins || has_tool_filter(config);
+	case CATEGORY_PROMPTS:
+		return config->enforces_pins || json_object_get(config->entry, "prompts") != NULL;
+	case CATEGORY_RESOURCES:
+		return json_object_get(config->entry, "resources") != NULL;
+	}
+	return true;
 }
 
 static bool pattern_denies_any(const struct upstream_config *config, const char *pattern,
