@@ -17,8 +17,8 @@
 /* A member that the gateway adds to the stored capabilities of a session, if it fits. It records
  * that the client's lists declare NOTE_MEMBER. Upstreams do not receive it.
  *
- * Release 0.7 does not declare the member for cluster-wide upstreams. The value is true if the
- * client may get a list from that release, and otherwise NOTE_CAPABILITY_ALL. */
+ * Its value is NOTE_CAPABILITY_ALL. A session that an earlier release created can have true
+ * instead, which leaves out the lists of cluster-wide upstreams. */
 #define NOTE_CAPABILITY     "erlmcp/notes"
 #define NOTE_CAPABILITY_ALL "all"
 

@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from apply_cluster import CONFLICT, REJECTED, UNSUPPORTED, Cluster, allow, history
+from apply_cluster import CONFLICT, REJECTED, Cluster, allow, history
 from host import OLD_FORMATS, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 
@@ -133,26 +133,19 @@ def test_message(node):
 
 
 @pytest.mark.old_formats
-def test_previous_release():
-    """release 0.6.0 keeps lineage and messages, and is not asked to check a base"""
-    lab = Cluster()
-    new, old, _ = lab.nodes
-    old.release = previous_release("erlmcp-admin", version=OLD_FORMATS)
+def test_stored_base():
+    """a base revision that release 0.6.0 has stored as part of the servers is ignored"""
+    lab = Cluster(1)
+    (node,) = lab.nodes
+    current, node.release = node.release, previous_release("erlmcp-admin", version=OLD_FORMATS)
     with lab.serve("notes"):
-        dry_run = "erlmcp-admin", "apply", "--dry-run", "--force", *lab.rules("bob")
-        wait_until(
-            lambda: new.run(*dry_run).returncode == 0,
-            WAIT_TIMEOUT_S,
-            "the members have agreed on a state version",
-        )
-        copy = show(new, "--rules")
-        grant(new, copy, "bob", "--message", "SEC-123")
         servers = lab.save({BASE: FOREIGN_BASE, "mcpServers": {}})
-        done = old.run(old.release + "-admin", "apply", "--force", "--servers", servers)
-        assert done.returncode == 0, done
-        assert show(new, "--servers", "--no-base") == {"mcpServers": {}}
-        grant(new, copy, "carl")
-        grant(new, copy, "eve", "--node", old.name, code=UNSUPPORTED)
-        grant(old, {}, "dan")
-        grant(new, copy, "eve", code=CONFLICT)
-        assert "SEC-123" in new.admin("history").output
+        apply = node.release + "-admin", "apply", "--force", "--servers", servers
+        wait_until(
+            lambda: node.run(*apply).returncode == 0, WAIT_TIMEOUT_S, "it has a state version"
+        )
+        node.stop(timeout=60)
+        node.release = current
+        node.start()
+        lab.wait_serving()
+        assert show(node, "--servers", "--no-base") == {"mcpServers": {}}

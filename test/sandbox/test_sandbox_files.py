@@ -12,7 +12,6 @@ import real_servers
 import team
 from diagnostics import alarms
 from gateway import BridgedGateway, Gateway, rewrite
-from host import previous_release
 from http_upstream import HttpUpstream
 from lab import TOP, wait_until
 from mcp import PORT, Client
@@ -141,17 +140,6 @@ def validating_sdk(node):
         yield client
 
 
-def wait_releases_known(node):
-    """Wait until the node has compared the members' reports, which it does once per second."""
-    wait_until(
-        lambda: all(member["report"] for member in node.wait_status()["members"]),
-        60,
-        "all members have reported",
-    )
-    due_ms = node.wait_status()["uptime_ms"] + 1100
-    wait_until(lambda: node.wait_status()["uptime_ms"] > due_ms, 60, "the next comparison")
-
-
 def restart_with_this_release(lab, nodes):
     for node in nodes:
         node.stop()
@@ -175,7 +163,6 @@ def test_rolling_restart():
         warnings = str(apply(first, {"memory": entry}, "--dry-run"))
         assert re.findall(r"(\S+) is on a local disk", warnings) == [f"{top}/absent"]
 
-        wait_releases_known(first)
         alice, sessionless = team.User(first, "alice").initialize(), team.User(first, "bob")
         assert read_graph(alice)["structuredContent"]["entities"] == []
         with validating_sdk(first) as sdk:
@@ -190,27 +177,6 @@ def test_rolling_restart():
         assert "your last call" not in str(result)
         # A pause of the owner restarts the server, which is reported again.
         wait_until(lambda: LEFT_BEHIND not in str(read_graph(alice)), 60, "the note ends")
-
-
-@pytest.mark.old_formats
-def test_note_in_an_upgrade():
-    """a session that may have a list from release 0.7.0 gets the note only as text"""
-    with Gateway(3) as lab:
-        top, _ = prepare_hostile_server(lab)
-        rewrite(lab, memory=memory_recipe(top / "work"))
-        new, _, old = lab.nodes
-        old.release = previous_release(version="0.7.0")
-        lab.serve()
-        wait_releases_known(new)
-        alice = team.User(new, "alice").initialize()
-        alice.node = old
-        read_graph(alice)
-        with validating_sdk(old) as sdk:
-            restart_with_this_release(lab, reversed(lab.nodes))
-            written = call_with_sdk(sdk, "create_entities", entities=ENTITIES)
-        for result in written, read_graph(alice):
-            assert "erlmcpNote" not in result["structuredContent"]
-            assert LEFT_BEHIND in result["content"][-1]["text"]
 
 
 ROOMLESS_SERVER = """import json, sys

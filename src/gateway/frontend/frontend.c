@@ -470,17 +470,6 @@ bool frontend_disk_is_hung(const struct frontend *f)
 	return atomic_load_explicit(&f->disk_hung, memory_order_relaxed);
 }
 
-void frontend_set_members_upgraded(struct frontend *f, bool upgraded)
-{
-	if (f != NULL)
-		atomic_store_explicit(&f->members_upgraded, upgraded, memory_order_relaxed);
-}
-
-bool frontend_members_are_upgraded(const struct frontend *f)
-{
-	return atomic_load_explicit(&f->members_upgraded, memory_order_relaxed);
-}
-
 void frontend_set_rejecting(struct frontend *f, bool rejecting)
 {
 	if (f != NULL)

@@ -82,10 +82,9 @@ struct frontend {
 	struct ipc_server *ipc; /* used on the replica's loop */
 	bool stopped;           /* the HTTP thread has exited; used on the replica's loop */
 	_Atomic(size_t) queued_reply_bytes; /* replies not yet consumed by the HTTP thread */
-	_Atomic(int64_t) due_us;        /* next deadline of the replica's loop; 0 while loading */
-	_Atomic(bool) rejecting;        /* see frontend_set_rejecting() */
-	_Atomic(bool) disk_hung;        /* see frontend_set_disk_hung() */
-	_Atomic(bool) members_upgraded; /* see frontend_set_members_upgraded() */
+	_Atomic(int64_t) due_us; /* next deadline of the replica's loop; 0 while loading */
+	_Atomic(bool) rejecting; /* see frontend_set_rejecting() */
+	_Atomic(bool) disk_hung; /* see frontend_set_disk_hung() */
 	_Atomic(int64_t) agreed_offset_us; /* see frontend_set_agreed_clock() */
 	_Atomic(uint64_t) ticks;           /* see frontend_ticks() */
 	struct frontend_peers peers;

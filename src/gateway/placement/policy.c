@@ -15,10 +15,6 @@
  * starts with an entry without a name, for the built-in providers. */
 enum { HEADER_BYTES = 2, LIST_BYTES_MAX = 1 << 20 };
 
-/* The second entry of the list. A 0.6.0 node that misses it withholds notes (mcp/note.h). No
- * upstream can have this name. */
-#define NOTES_ENTRY "/"
-
 enum { PEERS_MAX = 2 * MEMBERS_MAX }; /* leaves room for processes that have exited */
 
 /* How suitable a node is for a new instance, from best to worst. */
@@ -114,13 +110,9 @@ static struct peer *get_or_create_peer(struct placement_policy *policy, uint64_t
 static void send_advertisement(const struct placement_policy *policy, struct peer *peer)
 {
 	const uint8_t header[] = {PLACEMENT_ADVERTISEMENT, policy->accepting, 0, 0, 0};
-	AUTO_BUF start = buf_with_limit(SIZE_MAX);
 
-	buf_bytes(&start, header, sizeof header);
-	buf_u8(&start, 0);
-	buf_text16(&start, NOTES_ENTRY);
-	if (buf_status(&start) == ST_OK &&
-	    frontend_peer_send(policy->frontend, peer->process, buf_view(&start),
+	if (frontend_peer_send(policy->frontend, peer->process,
+	                       (struct bytes_view){header, sizeof header},
 	                       buf_view(&policy->list)) == ST_OK)
 		peer->sent_version = policy->version;
 }

@@ -946,9 +946,6 @@ static bool poll_members(struct change *change)
 		                 change->request.parts[REVISION_RULES] == NULL);
 		if (p->state == CHECK_MISSING && now_us >= p->resend_us) {
 			p->resend_us = now_us + RESEND_US;
-			/* Without this, a 0.6.0 member checks its own state version, which may lag.
-			 */
-			(void)json_object_set_new(poll, "requirements_met", json_true());
 			(void)json_object_set_new(poll, "check_all",
 			                          json_boolean(change->request.check_all));
 			for (size_t part = 0; part < REVISION_PARTS; part++)

@@ -183,10 +183,8 @@ static void put_capabilities(struct buf *b, const struct mcp_request *request)
 {
 	json_t *declared = json_object_get(request->message.params, "capabilities");
 	json_auto_t *marked = json_copy(declared);
-	const bool is_upgraded = frontend_members_are_upgraded(request->gateway->frontend);
 
-	(void)json_object_set_new(marked, NOTE_CAPABILITY,
-	                          is_upgraded ? json_string(NOTE_CAPABILITY_ALL) : json_true());
+	(void)json_object_set_new(marked, NOTE_CAPABILITY, json_string(NOTE_CAPABILITY_ALL));
 	rpc_put_value(b, marked);
 	if (b->len > SESSION_CAPABILITIES_MAX) {
 		buf_reset(b);

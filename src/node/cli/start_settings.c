@@ -14,7 +14,6 @@
 #include "config/settings.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
-#include "lib/base/text.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/lockfile.h"
 #include "lib/os/regular_file.h"
@@ -177,12 +176,6 @@ static const char *find_public_value(const char *text, const char *name)
 	return NULL;
 }
 
-/* 0.7.0, the last release without a record, differs in one default. */
-static bool is_former_default(const char *name, const char *line)
-{
-	return strcmp(name, "http_max_connections") == 0 && text_starts_with(line, "10000\n");
-}
-
 /* Make up a record from the settings that the node gives for a bug report. These show whether a
  * text is set, but not its value, and no sources. Returns NULL if the node does not respond. */
 static json_t *ask_for_record(const struct cli *c)
@@ -203,7 +196,7 @@ static json_t *ask_for_record(const struct cli *c)
 		const char *theirs = find_public_value(buf_text(&reply.out), name);
 		const char *ours = find_public_value(buf_text(&own), name);
 
-		if (theirs == NULL || ours == NULL || is_former_default(name, theirs) ||
+		if (theirs == NULL || ours == NULL ||
 		    strncmp(theirs, ours, strcspn(ours, "\n") + 1) == 0)
 			continue;
 		(void)json_object_set_new(

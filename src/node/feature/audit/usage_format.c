@@ -31,8 +31,6 @@ static json_t *encode_time(int64_t unix_ms)
 
 	if (unix_ms == 0)
 		return json_null();
-	if (unix_ms == USAGE_TIME_UNKNOWN)
-		return json_string("unknown");
 	timestamp_format(unix_ms, time);
 	return json_string(time);
 }

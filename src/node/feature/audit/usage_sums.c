@@ -38,8 +38,6 @@ static struct usage_sum decode_row(struct usage_sums *sums, const json_t *row)
 		else if (name != NULL && sums->by[key])
 			sum.names[key] = intern_name(sums, name);
 	}
-	if (json_array_size(row) <= LAST_USE && sum.calls > sum.denied) /* from 0.6.0 */
-		sum.last_use_ms = USAGE_TIME_UNKNOWN;
 	return sum;
 }
 

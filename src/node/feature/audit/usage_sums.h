@@ -10,9 +10,6 @@
 /* What rows can be grouped by, in the order of a node's row. */
 enum usage_key { USAGE_USER, USAGE_UPSTREAM, USAGE_TOOL, USAGE_KEYS };
 
-/* Stands for a last use that a node has not reported. */
-#define USAGE_TIME_UNKNOWN INT64_MAX
-
 /* The calls of one group. */
 struct usage_sum {
 	const char *names[USAGE_KEYS]; /* "" if absent or not grouped by; borrowed from the sums */

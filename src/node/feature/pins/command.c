@@ -55,19 +55,6 @@ static json_t *ask_member(const struct cli *c, const char *node, const char *ups
 	return reply;
 }
 
-/* A member of 0.6.0 does not say which definitions are unpinned, so any of them may be. */
-static void default_to_unpinned(json_t *reply)
-{
-	json_t *unpinned;
-
-	if (json_object_get(reply, "unpinned") != NULL)
-		return;
-	unpinned = json_object();
-	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++)
-		(void)json_object_update(unpinned, json_object_get(reply, pin_kind_key(kind)));
-	(void)json_object_set_new(reply, "unpinned", unpinned);
-}
-
 /* Each member knows the lists of the instances that it runs. Sets *ret_is_partial if some
  * definitions are missing. Returns NULL after printing an error. */
 static json_t *gather_definitions(struct cli *c, const char *upstream, bool *ret_is_partial)
@@ -86,7 +73,6 @@ static json_t *gather_definitions(struct cli *c, const char *upstream, bool *ret
 		if (json_object_get(reply, "tools") == NULL)
 			continue;
 		is_listed = is_listed || json_get_bool(reply, "listed");
-		default_to_unpinned(reply);
 		(void)json_object_update(json_object_get(all, "unpinned"),
 		                         json_object_get(reply, "unpinned"));
 		for (enum pin_kind kind = 0; all != NULL && kind < PIN_KINDS; kind++)

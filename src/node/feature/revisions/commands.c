@@ -270,14 +270,6 @@ static void send_and_wait(const struct command *command, const char *text, json_
 	}
 }
 
-/* An older node would drop the message, and store the base without checking it. */
-static bool needs_current_version(const json_t *request)
-{
-	return json_object_get(request, "message") != NULL ||
-	       json_object_get(json_object_get(request, "servers"), BASE_REVISION_KEY) != NULL ||
-	       json_object_get(json_object_get(request, "rules"), BASE_REVISION_KEY) != NULL;
-}
-
 /* Send the request, wait for its result and return that. */
 static json_t *execute(const struct command *command, const char *text, bool is_change)
 {
@@ -293,13 +285,6 @@ static json_t *execute(const struct command *command, const char *text, bool is_
 		               command->is_remote
 		                   ? "no response: check the name, the cookie and that it runs"
 		                   : "no response: try again, or select another with --node");
-	if (json_get_int(response, "version") < REVISION_REQUEST_VERSION &&
-	    needs_current_version(command->request)) {
-		json_decref(response);
-		return failure(command, CHANGE_UNSUPPORTED,
-		               "its release supports neither \"" BASE_REVISION_KEY
-		               "\" nor --message: select an upgraded node with --node");
-	}
 	send_and_wait(command, text, &response);
 	if (json_object_get(response, "outcome") != NULL)
 		return response;
