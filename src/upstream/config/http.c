@@ -201,17 +201,21 @@ static enum status read_options(struct upstream_config *config, const json_t *oa
  * server as the recipient of its secret. The limits in the other keys still apply. */
 static enum status read_login(struct upstream_config *config, json_t *oauth, char *reason)
 {
-	static const char *const need_issuer[] = {"clientId", "clientSecret",    "authorizationUrl",
-	                                          "tokenUrl", "registrationUrl", "revocationUrl"};
-	json_auto_t *kept = json_is_object(oauth) ? json_copy(oauth) : json_object();
+	static const char *const need_issuer[] = {
+	    "clientId",        "clientSecret",  "authorizationUrl", "tokenUrl",
+	    "registrationUrl", "revocationUrl", "client_assertion"};
+	json_auto_t *kept = json_is_object(oauth) ? json_deep_copy(oauth) : json_object();
 	enum status st;
 
 	if (!json_is_object(oauth) && !json_is_true(oauth))
 		upstream_log(config, UPSTREAM_LOG_WARNING,
 		             "\"oauth\" must be an object, true or false; treating it as true");
 	for (size_t i = 0; i < sizeof need_issuer / sizeof need_issuer[0]; i++) {
+		const bool is_parameter = strcmp(need_issuer[i], "client_assertion") == 0;
+		json_t *holder = is_parameter ? json_object_get(kept, "tokenParams") : kept;
+
 		if (json_object_get(kept, "issuer") == NULL &&
-		    json_object_del(kept, need_issuer[i]) == 0)
+		    json_object_del(holder, need_issuer[i]) == 0)
 			upstream_log(
 			    config, UPSTREAM_LOG_WARNING,
 			    "ignoring \"%s\" in \"oauth\": each user's login requires \"issuer\", "
