@@ -12,12 +12,14 @@ import pytest
 import guides
 import team
 from audit import Audited
+from connection_cluster import Person
 from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
 from identity_provider import Script
 from lab import WAIT_TIMEOUT_S, server_path, wait_until
 from login_client import Client
 from mcp import PORT
+from oauth_servers import OpenIdProvider, ProtectedUpstream
 from sign_in_cluster import SignInCluster, write_private
 
 GUIDE, SECTION = "guides/authentication.md", "Programs with short-lived tokens"
@@ -47,6 +49,16 @@ class Cluster(Audited, SignInCluster):
         return Client(self, name).redeem()
 
 
+def settings_for_programs(lab):
+    return {
+        "ERLMCP_OAUTH_ISSUER": lab.provider.issuer,
+        "ERLMCP_OAUTH_RESOURCE": lab.public_url + "/mcp",
+        "ERLMCP_OAUTH_USER_CLAIM": "preferred_username",
+        "ERLMCP_OAUTH_REQUIRED_SCOPES": "mcp",
+        "ERLMCP_OAUTH_KEEP_SIGN_IN": "true",
+    }
+
+
 @pytest.fixture(scope="module", name="lab")
 def start_cluster():
     """Both methods use one issuer and one claim, which by default makes equal names one user."""
@@ -60,11 +72,7 @@ def start_cluster():
         lab.settings.update(
             ERLMCP_MCP_RULES_FILE=write_private(f"{lab.directory}/rules", json.dumps(RULES)),
             ERLMCP_OIDC_USER_CLAIM="preferred_username",
-            ERLMCP_OAUTH_ISSUER=lab.provider.issuer,
-            ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp",
-            ERLMCP_OAUTH_USER_CLAIM="preferred_username",
-            ERLMCP_OAUTH_REQUIRED_SCOPES="mcp",
-            ERLMCP_OAUTH_KEEP_SIGN_IN="true",
+            **settings_for_programs(lab),
         )
         yield lab.enable_audit().serve()
 
@@ -97,14 +105,61 @@ def test_program_is_never_a_person(lab):
     browser = alice.browser
     assert browser.submit(browser.open("/account"), "Save", secret="alices-secret").status == 200
     assert "alices-secret" in alice.user(lab.nodes[0]).call("personal_env")
-    assert "needs a personal token" in str(lab.as_program().request("tools/call", name="personal_env"))
     team.create_key(lab.nodes[0], "holder")
     for node in range(len(lab.nodes)):
         assert "of a person" in refusal(lab.as_program(node, preferred_username="alice"))
         assert "of a person" in refusal(lab.as_program(node, sub="id-of-alice"))
-        assert "of an API key" in refusal(lab.as_program(node, preferred_username="holder"))
+        assert "of an API key's holder" in refusal(
+            lab.as_program(node, preferred_username="holder")
+        )
         for name in "carl", "new@example.com":
             assert "reserves for a person" in refusal(lab.as_program(node, preferred_username=name))
+    wait_until(
+        lambda: "API key's holder: revoke"
+        in lab.nodes[0].admin("calls", "--outcome", "unauthenticated").text,
+        WAIT_TIMEOUT_S,
+        "the audit log has the advice",
+    )
+
+
+def test_program_inherits_nothing():
+    """a program with the name of a former key holder gets none of their stored credentials"""
+    server = {"command": "python3", "args": [server_path("env_server.py")], "state": "user"}
+    personal = {**server, "sandbox": False, "env": {"TOKEN": "${user:secret}"}}
+    with ProtectedUpstream() as notes, OpenIdProvider() as provider, Cluster(
+        1, provider=False, notes={"url": notes.url}, personal=personal
+    ) as lab:
+        (node,) = lab.serve("notes", "personal").nodes
+        alice = Person(lab, "alice")
+        alice.connect("notes")
+        page = alice.browser.open("/account")
+        assert alice.browser.submit(page, "Save", secret="alices-secret").status == 200
+        node.admin("key", "revoke", alice.key)
+        node.stop()
+        lab.provider = provider
+        lab.use_provider(provider.issuer)
+        lab.settings.update(settings_for_programs(lab))
+        lab.serve("notes", "personal")
+        program = lab.as_program(preferred_username="alice")
+        for tool in "personal_env", "notes_connect", "notes_whoami":
+            assert "a program cannot" in str(program.request("tools/call", name=tool))
+        requests = len(notes.requests)
+        program.request("tools/list")
+        assert "a program cannot" in str(program.request("tools/call", name="notes_whoami"))
+        assert len(notes.requests) == requests
+
+
+def test_assertion_needs_a_known_recipient():
+    """without an issuer, the upstream's own authorization server does not get the assertion"""
+    oauth = {"tokenParams": {"client_assertion": "workload-token", "audience": "notes"}}
+    with ProtectedUpstream() as notes, SignInCluster(
+        1, provider=False, notes={"url": notes.url, "oauth": oauth}
+    ) as lab:
+        Person(lab.serve("notes"), "alice").connect("notes")
+        requests = str([request for request in notes.requests if request[0] == "/token"])
+        assert "audience" in requests
+        assert "client_assertion" not in requests
+        assert lab.nodes[0].log.grep('ignoring "client_assertion"')
 
 
 def test_person_takes_a_name_back(lab):
@@ -145,6 +200,14 @@ def test_setting_needs_both_methods(lab, unset, advice):
     done = lab.nodes[0].shell("env", *removed, "erlmcp", "validate")
     assert done.returncode != 0
     assert advice in done.stdout + done.stderr
+
+
+def test_warning_without_scopes(lab):
+    """validate warns if nothing keeps people's own tokens out"""
+    node = lab.nodes[0]
+    assert "anyone who can get" not in node.shell("erlmcp", "validate").stdout
+    done = node.shell("env", "-uERLMCP_OAUTH_REQUIRED_SCOPES", "erlmcp", "validate")
+    assert "anyone who can get" in done.stdout
 
 
 def test_guide(tmp_path):
@@ -196,7 +259,9 @@ def register_workload(provider):
         "response_types": [],
     }
     request = urllib.request.Request(
-        provider.issuer + "/reg", json.dumps(metadata).encode(), {"Content-Type": "application/json"}
+        provider.issuer + "/reg",
+        json.dumps(metadata).encode(),
+        {"Content-Type": "application/json"},
     )
     return json.load(urllib.request.urlopen(request))["client_id"]
 
@@ -238,9 +303,8 @@ def test_client_assertion_rotates():
         )
         web.expired |= web.tokens
         wait_until(
-            lambda: "a b" in str(
-                alice.request("tools/call", name="reports_remember", arguments={"word": "b"})
-            ),
+            lambda: "a b"
+            in str(alice.request("tools/call", name="reports_remember", arguments={"word": "b"})),
             WAIT_TIMEOUT_S,
             "a call succeeds with a new token",
         )

@@ -112,6 +112,11 @@ static bool is_from_jwt(const struct user_identity *identity)
 	return identity->key_id == NULL && identity->login_id == NULL && identity->expires_ms != 0;
 }
 
+bool auth_is_program(const struct gateway *gw, const struct user_identity *identity)
+{
+	return gw->config.jwt_use == JWT_FOR_PROGRAMS && is_from_jwt(identity);
+}
+
 const struct table_mirror *auth_last_uses(const struct gateway *gw)
 {
 	return &gw->auth->last_uses;
@@ -282,7 +287,7 @@ static const char *find_program_conflict(const struct authentication *a)
 	const char *name = a->caller.identity.user;
 	const char *ignored;
 
-	if (gw->config.jwt_use != JWT_FOR_PROGRAMS || !is_from_jwt(&a->caller.identity))
+	if (!auth_is_program(gw, &a->caller.identity))
 		return NULL;
 	if (find_rows(gw->auth->accounts_by_user, name) != NULL ||
 	    find_rows(gw->auth->accounts_by_principal, a->caller.principal) != NULL)
@@ -290,10 +295,9 @@ static const char *find_program_conflict(const struct authentication *a)
 		       "program needs a client of its own at the provider";
 	if (gw->config.admit(gw, &(struct user_identity){.user = name}, name, &ignored) == ST_OK)
 		return "the token has a name that signIn or oidc_allow reserves for a person: "
-		       "rename "
-		       "the program, or take it out of the groups that may sign in";
+		       "rename the program, or take it out of the groups that may sign in";
 	if (find_rows(gw->auth->keys_by_user, name) != NULL)
-		return "the token has the name of the holder of an API key: revoke those keys, or "
+		return "the token has the name of an API key's holder: revoke those keys, or "
 		       "rename the program";
 	return NULL;
 }
@@ -389,7 +393,7 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 		return LAPSE_REVOKED;
 	}
 	if (is_name_of_key_holder(a)) {
-		a->reason = "this name belongs to the holder of an API key: if that is you, sign "
+		a->reason = "this name belongs to an API key's holder: if that is you, sign "
 		            "in on the account page first";
 		return LAPSE_REVOKED;
 	}
@@ -674,6 +678,19 @@ size_t auth_find_logins(const struct gateway *gw, const char *user, const struct
 	return n;
 }
 
+/* An alias is the same subject under another form of the issuer. */
+static void index_principals(json_t *index, const json_t *account, const struct table_row *row,
+                             bool add)
+{
+	const json_t *aliases = json_object_get(account, "aliases");
+
+	index_row(index, json_get_str(account, "principal"), row, add);
+	for (size_t i = 0; i < json_array_size(aliases); i++) {
+		if (json_is_string(json_array_get(aliases, i)))
+			index_row(index, json_string_value(json_array_get(aliases, i)), row, add);
+	}
+}
+
 /* Only the owner of a name matters to open requests, and another sign-in does not change it. */
 static bool on_provider_user_row(struct table_mirror *users, const struct table_row *old,
                                  const struct table_row *row)
@@ -686,9 +703,9 @@ static bool on_provider_user_row(struct table_mirror *users, const struct table_
 		s->must_recheck = true;
 	index_name(s->accounts_by_user, old, row);
 	if (old != NULL)
-		index_row(s->accounts_by_principal, json_get_str(before, "principal"), old, false);
+		index_principals(s->accounts_by_principal, before, old, false);
 	if (row != NULL)
-		index_row(s->accounts_by_principal, json_get_str(after, "principal"), row, true);
+		index_principals(s->accounts_by_principal, after, row, true);
 	return true;
 }
 

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "gateway/access/access.h"
+#include "gateway/auth/auth.h"
 #include "gateway/catalog/endpoint.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
@@ -118,6 +119,8 @@ static void start_loading_tools(const struct gateway *gw, const struct catalog_c
 {
 	const char *user = client->caller->identity.user;
 
+	if (auth_is_program(gw, &client->caller->identity))
+		return;
 	if (!has_own_tools(source))
 		upstream_load_tools(source->provider, principal, user, false);
 	else if (!user_has_upstream_session(gw, client, source->provider))

@@ -56,6 +56,9 @@ struct upstream_set_ops {
 	/* Return whether an operator has blocked a user's principal. user is its name, or "" if
 	 * that is not known. Optional. */
 	bool (*is_blocked)(void *arg, const char *principal, const char *user);
+	/* Return whether the caller is a program, which must not use the credentials that a person
+	 * has stored under the same name. Optional. */
+	bool (*is_program)(void *arg, const struct caller *caller);
 	/* Return whether an instance's owner is known to have no access to the named upstream.
 	 * owner is the caller of its latest call. Before the first, only the principal and possibly
 	 * the user's name are set. Optional. */

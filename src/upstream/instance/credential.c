@@ -108,6 +108,11 @@ void credential_await(struct upstream *up, struct call *call, credential_ready_c
 		on_ready(up, call, NULL);
 		return;
 	}
+	if (up->set->ops.is_program != NULL &&
+	    up->set->ops.is_program(up->set->ops.arg, &call->context.caller)) {
+		fail_call(up, call, "it needs a person's credential, which a program cannot have");
+		return;
+	}
 	if (up->set->ops.user_credentials[kind] == NULL) {
 		fail_call(up, call,
 		          "it needs a credential of yours, which this node cannot store; ask an "

@@ -390,7 +390,7 @@ static const char *check_new_name(const struct completion *completion)
 	if (is_free || user_names_equal(user->name, user->email) ||
 	    allow_list_admits(idp_allow_list(completion->auth.gateway), user->name, NULL, NULL))
 		return NULL;
-	return "this name belongs to the holder of an API key: if that is the same person, add "
+	return "this name belongs to an API key's holder: if that is the same person, add "
 	       "user:NAME to signIn or oidc_allow";
 }
 

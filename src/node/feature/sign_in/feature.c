@@ -116,6 +116,11 @@ static void validate_sign_in(json_t *list, const struct node_config *config, con
 	problems.setting = "oauth_user_claim";
 	if (mismatch != NULL)
 		add_warning(&problems, mismatch);
+	problems.setting = "oauth_required_scopes";
+	if (config_get_bool(config, "oauth_keep_sign_in") &&
+	    config_get_text(config, "oauth_required_scopes")[0] == '\0')
+		add_warning(&problems, "anyone who can get a token for this gateway is served as a "
+		                       "program: require a scope that only programs get");
 	problems.setting = "oidc_options";
 	if (oidc_options_parse(settings, &parser, &options) == ST_INVALID)
 		config_problems_add(&problems, PROBLEM_ERROR, 0, parser.error);
