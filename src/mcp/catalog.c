@@ -33,9 +33,7 @@ const struct catalog_kind_names catalog_kinds[CATALOG_METHOD + 1] = {
     [CATALOG_METHOD] = {.list = "methods", .name = "name"},
 };
 
-/* This has no default, so that a new kind does not compile until someone has decided who may use
- * it.
- */
+/* Without a default, a new kind does not compile until someone has decided who may use it. */
 enum catalog_category catalog_category_of(enum catalog_kind kind)
 {
 	switch (kind) {

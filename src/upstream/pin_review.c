@@ -1,14 +1,14 @@
 /* A *pin* is the digest of a definition that an operator has reviewed: a tool, a prompt or a
- * server's instructions. A *mismatch* (catalog/mismatches.h) is a definition that has no pin. Other
- * files withhold it if pins are enforced. This one makes sure that an operator can see it, even if
- * only one client's short session received it. A mismatch is:
+ * server's instructions. A *mismatch* (catalog/mismatches.h) is a definition that matches no pin.
+ * Other files withhold it if pins are enforced. This one makes sure that an operator can see it,
+ * even if only one client's short session received it. A mismatch is:
  *
  *   new       from when an instance or the catalog receives the definition. pin_review_poll() also
  *             checks all known definitions after the lists or the pins have changed.
  *   reported  once the next poll has logged it and passed it to the caller. It keeps the alarm on.
  *   gone      if it is no longer listed when MISMATCH_RETENTION_MS have passed since it was last
- *             seen. If it is still listed then, that time starts again. A change of the server's
- *             entry also clears all mismatches, and is the only end for one without a digest.
+ *             seen. If it is still listed then, that time starts again. A change of the upstream's
+ *             settings also clears all mismatches, and is the only end for one without a digest.
  *
  * Invariant: a mismatch is reported once, and only reported again if it returns after it was gone.
  *
@@ -132,7 +132,8 @@ json_t *pin_review_definitions(struct provider *provider)
 {
 	struct upstream *up = (struct upstream *)provider;
 	const json_t *tools = upstream_list(up, MCP_GENERATION_SESSION, CATALOG_TOOL)->items;
-	const bool is_listed =
+	/* Until someone has logged in, the connect tool stands in for the real ones. */
+	const bool lists_have_arrived =
 	    json_is_array(tools) &&
 	    upstream_list(up, MCP_GENERATION_SESSION, CATALOG_PROMPT)->state != LIST_ABSENT &&
 	    !upstream_is_own_connect_tool(up, json_array_get(tools, 0));
@@ -147,7 +148,7 @@ json_t *pin_review_definitions(struct provider *provider)
 		if (json_object_get(of_kind, mismatch->digest.text) == NULL)
 			(void)json_object_set(all, "incomplete", json_true());
 	}
-	(void)json_object_set_new(all, "listed", json_boolean(is_listed));
+	(void)json_object_set_new(all, "listed", json_boolean(lists_have_arrived));
 	(void)json_object_set(all, "pins", up->config->pins);
 	return all;
 }
@@ -159,7 +160,8 @@ static void report_mismatch(const struct upstream *up, const struct mismatch *mi
 {
 	const char *name = mismatch->name;
 	const char *digest = mismatch->digest.text;
-	const bool is_new = json_array_size(pins_find(up->config->pins, mismatch->kind, name)) == 0;
+	const bool name_has_no_pins =
+	    json_array_size(pins_find(up->config->pins, mismatch->kind, name)) == 0;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	size_t name_len;
 
@@ -167,7 +169,7 @@ static void report_mismatch(const struct upstream *up, const struct mismatch *mi
 	name_len = text.len;
 	buf_printf(&text, "%s%s", pin_kind_key(mismatch->kind), name[0] == '\0' ? "" : ".");
 	printable_ascii(&text, name);
-	buf_printf(&text, ": %s, %s (%s)", is_new ? "not pinned" : "changed",
+	buf_printf(&text, ": %s, %s (%s)", name_has_no_pins ? "not pinned" : "changed",
 	           up->config->enforces_pins ? "withheld" : "still served",
 	           digest[0] == '\0' ? "duplicate keys or too deeply nested" : digest);
 	if (buf_text(&text) == NULL)
@@ -178,7 +180,7 @@ static void report_mismatch(const struct upstream *up, const struct mismatch *mi
 }
 
 /* Nothing shows whether a definition without a digest is still listed, so it never expires. */
-static bool is_due_for_review(const struct mismatch *mismatch, int64_t now_ms)
+static bool retention_has_elapsed(const struct mismatch *mismatch, int64_t now_ms)
 {
 	return mismatch->digest.text[0] != '\0' &&
 	       now_ms - mismatch->seen_ms >= MISMATCH_RETENTION_MS;
@@ -193,7 +195,7 @@ static void expire_mismatches(struct upstream *up)
 	while (*link != NULL) {
 		struct mismatch *mismatch = *link;
 
-		if (!is_due_for_review(mismatch, now_ms)) {
+		if (!retention_has_elapsed(mismatch, now_ms)) {
 			link = &mismatch->next;
 			continue;
 		}

@@ -101,7 +101,7 @@ struct call_waits {
 	int64_t commit_us;   /* for the commit of a journal event, since its last change of state */
 	int64_t executor_us; /* for its owner, which has declined to relay it */
 	int64_t fetch_us;    /* for the client of a task to fetch an input request */
-	int64_t input_us;    /* for input, before its last attempt */
+	int64_t deferred_us; /* for input, before its last attempt */
 	int64_t answer_us;   /* for the response to its provider's latest input request */
 	int64_t running_us;  /* for its provider, while it has a journal */
 	int64_t renewed_us;  /* running_us at its latest RENEW event */

@@ -4,18 +4,22 @@
  *
  *   OWNER     No node has accepted it. It is routed again, which fails it.
  *   COMMIT    A journal event is not committed. Its listeners are released, to try another node.
- *   FOLLOWED  Another node executes it. There is no limit, unless that node says that it does not
- *             have the call, which makes the call *orphaned*. After a grace period, this node then
- *             claims it.
- *   INPUT     Its provider waits for the client's answer. It ends with an error.
+ *   FOLLOWED  Another node executes it. That has no limit, with two exceptions. If the node says
+ *             that it does not have the call, the call is *orphaned*, and this node claims it after
+ *             a grace period. And a read-only call that is down to its last attempt does not fail
+ *             over while its client is being asked for input. That deferral ends at the timeout,
+ *             after which the loss of the owner starts the last attempt.
+ *   INPUT     Its provider waits for the client's answer. It ends with an error. Before that, an
+ *             attempt that the client has repeated is dropped, and the input request of a task that
+ *             nobody fetches is pushed to its session.
  *   NONE      Its provider or its owner works on it and enforces the timeout, or it is done.
  *
  * Two more timers run beside that wait. A running call renews its journal, so that this does not
  * expire, and a call stops waiting for a late outcome (late_outcome.h) after its longest duration.
  *
  * Invariant: a call only waits without a limit while some node or provider is responsible for
- * ending it. Time in which this process was paused counts as one slow tick, and time in which it is
- * fenced does not count. */
+ * ending it. A pause of this process counts as one slow tick. A fenced node counts no time, but at
+ * once releases the nodes that wait for a claim or an outcome that it cannot commit. */
 #include "gateway/call/deadline.h"
 
 #include <string.h>
@@ -44,11 +48,9 @@ enum {
 enum wait_kind { WAIT_NONE, WAIT_OWNER, WAIT_COMMIT, WAIT_FOLLOWED, WAIT_INPUT };
 
 #define UNANSWERED_MESSAGE "the server asked the user for input and got no answer in time"
-#define UNANSWERED_MUTATION_MESSAGE \
-	UNANSWERED_MESSAGE          \
-	    ". Outcome unknown: the call may have taken effect. Check before retrying"
+#define MUTATION_ADVICE    ". Outcome unknown: the call may have taken effect. Check before retrying"
 
-/* The call is held by a drain, or declined by each node that it is sent to. In that case it is
+/* The call is held by a drain, or declined by each node that it is sent to. A declined call is
  * about to be routed again anyway. */
 static void wait_for_owner(struct gateway_call *call, int64_t elapsed_us)
 {
@@ -90,15 +92,21 @@ static void wait_for_commit(struct gateway_call *call, int64_t elapsed_us)
 		gateway_call_on_write_stalled(call);
 }
 
-/* A read-only call can simply run again, so it does not wait long: a fenced owner drops those whose
- * BEGIN or CLAIM it has not seen. */
+/* Return how long an orphaned call waits before this node claims it.
+ *
+ * A mutating call cannot run again, so a claim loses its result. It waits for the whole partition
+ * grace, in case its owner is only cut off. But a fenced owner stops a cluster-wide instance, so no
+ * result can come of a long wait for that.
+ *
+ * A read-only call can run again, and a fenced owner may have dropped it. It waits only until a
+ * handoff would have arrived, or until the old process of a cluster-wide instance is gone. */
 static int64_t executor_grace_us(const struct gateway_call *call)
 {
-	if (!call->retryable && gateway_call_is_cluster_wide(call))
-		return gateway_call_stall_limit_us(call); /* a fenced owner stops the instance */
-	if (!call->retryable)
-		return gateway_call_grace_us(call);
-	return gateway_call_is_cluster_wide(call) ? INSTANCE_GRACE_US : HANDOFF_US;
+	const bool is_cluster_wide = gateway_call_is_cluster_wide(call);
+
+	if (call->retryable)
+		return is_cluster_wide ? INSTANCE_GRACE_US : HANDOFF_US;
+	return is_cluster_wide ? gateway_call_stall_limit_us(call) : gateway_call_grace_us(call);
 }
 
 /* The owner is alive, but has dropped the call or cannot commit its outcome. It is asked again on
@@ -122,7 +130,7 @@ static void wait_as_follower(struct gateway_call *call, int64_t elapsed_us)
 	    call->journal_deleted)
 		return;
 	if (gateway_call_defers_last_attempt(call)) {
-		call->waits.input_us += elapsed_us;
+		call->waits.deferred_us += elapsed_us;
 		gateway_call_follow_journal(call); /* monitors the owner once the wait is over */
 	}
 	if (call->forward.orphaned)
@@ -164,8 +172,9 @@ static void wait_for_input(struct gateway_call *call, int64_t elapsed_us)
 	call->waits.answer_us += elapsed_us;
 	if (gateway_call_answer_is_overdue(call)) {
 		call->invocation.timed_out = call->invocation.unanswered = true;
-		gateway_call_finish_tool_error(call, call->retryable ? UNANSWERED_MESSAGE
-		                                                     : UNANSWERED_MUTATION_MESSAGE);
+		gateway_call_finish_tool_error(call, call->retryable
+		                                         ? UNANSWERED_MESSAGE
+		                                         : UNANSWERED_MESSAGE MUTATION_ADVICE);
 	} else if (is_superseded(call)) {
 		gateway_call_drop_attempt(call, "the client sent the call again");
 		gateway_call_enter(call, CALL_DONE);

@@ -119,7 +119,7 @@ static void apply_event(struct gateway_call *call, const struct journal_event *e
 			gateway_call_enter(call, CALL_FOLLOWING);
 		break;
 	case JOURNAL_INPUT_REQUEST:
-		call->waits.input_us = call->waits.fetch_us = 0;
+		call->waits.deferred_us = call->waits.fetch_us = 0;
 		gateway_call_send_input_request(call);
 		break;
 	case JOURNAL_INPUT_RESPONSE:

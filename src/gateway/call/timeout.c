@@ -149,5 +149,5 @@ bool gateway_call_defers_last_attempt(const struct gateway_call *call)
 	       call->journal.input_requests > 0 &&
 	       gateway_call_find_event(call, JOURNAL_INPUT_RESPONSE,
 	                               call->journal.input_requests) == NULL &&
-	       call->waits.input_us < timeout_us(call);
+	       call->waits.deferred_us < timeout_us(call);
 }

@@ -11,18 +11,21 @@
  *   COMMIT   Waits for a compare-and-set on the base. Back to NEW if another change came first.
  *   ENDED    The outcome is known. Any phase can lead here.
  *
- * Invariant: what is committed was planned and reviewed against the revision that it replaces. The
- * members check only once, which is enough because a concurrent change of the same document is a
- * conflict. choose_policy() decides which checks apply.
+ * Invariant: what is committed was planned and reviewed against the revision that it replaces.
+ * CHECK is not repeated, because a concurrent change of the same document is a conflict. The
+ * exception is an edit of this node's file before the first revision. choose_policy() decides which
+ * checks apply.
  *
  * In CONFIRM and COMMIT, the store holds a pointer to the change, so only its callback can end it.
- * A step never frees the change: it calls end_change() or fail(), and returns false. Each entry
- * point finally calls finish_ended_changes(), which reports the outcome and frees the change.
+ * A step that ends the change calls end_change() or fail(), and returns false. Each entry point
+ * finally calls finish_ended_changes(), which alone frees changes. The store's callbacks are entry
+ * points, and may run at once, so nothing uses a change after passing it to the store.
  *
  * Peer messages are JSON objects with "type" and the change's "id". On every tick in CHECK, the
  * coordinator sends each member a "poll", which keeps its check alive, and receives a "state".
  * While that is CHECK_MISSING, some polls carry the documents. An "end" saves the member the wait
- * for its timeout. Any message may therefore be lost. A member that stays silent is left out. */
+ * for its timeout. Any message may therefore be lost. A member that stays silent for SILENCE_US,
+ * as it does while it lags behind the base, is left out. */
 #include "gateway/revision/change.h"
 
 #include <inttypes.h>
@@ -99,7 +102,7 @@ enum phase { PHASE_NEW, PHASE_CONFIRM, PHASE_CHECK, PHASE_REVIEW, PHASE_COMMIT, 
 struct policy {
 	bool runs_trials;      /* on all reachable members */
 	bool protects_current; /* the replaced documents must be readable, and stay the same */
-	bool checks_bases;     /* the documents must not be outdated copies (base.h) */
+	bool rejects_outdated; /* copies of the documents; see base.h */
 	bool rejects_mistakes; /* misspelled servers and ineffective rules */
 	bool rejects_lockout;  /* of most users */
 	bool rejects_literals; /* that would be stored unencrypted; otherwise they get a warning */
@@ -177,7 +180,7 @@ static struct policy choose_policy(const struct revision_change *request)
 
 	switch (request->kind) {
 	case CHANGE_KIND_APPLY:
-		policy.checks_bases = true;
+		policy.rejects_outdated = true;
 		policy.rejects_mistakes = is_careful;
 		policy.rejects_lockout = is_careful && !request->allow_lockout;
 		break;
@@ -464,7 +467,7 @@ static bool check_condition(struct change *change)
 	return true;
 }
 
-static bool check_bases(struct change *change)
+static bool check_outdated_copies(struct change *change)
 {
 	const struct revision_change *request = &change->request;
 	char reason[REVISION_BASE_REASON_MAX];
@@ -575,7 +578,8 @@ static bool plan(struct change *change)
 		    change, CHANGE_REJECTED,
 		    "it has just joined, and does not know the servers and rules in force: run "
 		    "the command on an older member, or give both files and --force");
-	if (!check_condition(change) || (change->policy.checks_bases && !check_bases(change)))
+	if (!check_condition(change) ||
+	    (change->policy.rejects_outdated && !check_outdated_copies(change)))
 		return false;
 	if (change->request.kind == CHANGE_KIND_ROLLBACK && !change->is_planned &&
 	    !load_rollback_target(change))
@@ -809,7 +813,8 @@ static void adopt_replaced_files(struct change *change)
 	revision_commit(change->gw, &proposal, on_files_adopted, change);
 }
 
-static void commit(struct change *change, struct review *review)
+/* Reject the change, end it as a dry run, or commit it. */
+static void conclude_review(struct change *change, struct review *review)
 {
 	/* Another attempt has another base, and replaces the description. */
 	if (change->commits == 0)
@@ -850,7 +855,7 @@ static void commit_if_current(struct change *change, struct review *review)
 	if (!is_plan_current(change) && !plan(change))
 		return;
 	if (change->base == base && change->fingerprint == fingerprint)
-		commit(change, review);
+		conclude_review(change, review);
 }
 
 void revision_changes_on_reviewed(struct frontend_request *request)

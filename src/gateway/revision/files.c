@@ -1,20 +1,21 @@
-/* Before the first revision, each member serves its own files. Those must become the revision
- * without an operator's help, but only if that changes nothing on any member. What the files mean
- * depends on the mode, which find_mode() derives on every tick:
+/* Before the first revision, each member serves its own files. In a cluster, those must become the
+ * revision without an operator's help, but only if that changes nothing on any member. What the
+ * files mean depends on the mode, which find_mode() derives on every tick:
  *
  *   UNCONFIRMED  The node knows no revision, but has made no confirmed read since it started or was
  *                fenced, so there may be one. It loads its files, but starts no upstreams. The read
- *                leads to any of the other modes.
+ *                leads to FOLLOWED or SUPERSEDED, and admission as a new member to WITHHELD.
  *   FOLLOWED     There is no revision. The files are in force, and so is each edit. The members
  *                exchange reports. If all agree, the first of them starts the *adoption*, a change
- *                (change.h) that commits them. It is repeated with backoff until one succeeds.
- *   WITHHELD     There is no revision, and this node is a new member (files.h), so it serves
- * nothing. To FOLLOWED once another member reports the same files. SUPERSEDED   There is a
- * revision, from an adoption or from `apply`. This is final. The files are still read, but only to
- * report edits that have no effect.
+ *                (change.h) that commits them. It is repeated with backoff until one succeeds. A
+ *                single node waits for its first `apply` instead.
+ *   WITHHELD     There is no revision, and this node is a new member (files.h), which serves
+ *                nothing. To FOLLOWED once another member reports the same files.
+ *   SUPERSEDED   There is a revision. Any mode can lead here, and this one is final. The files are
+ *                still read, but only to report edits that have no effect.
  *
- * Invariant: a file is never put in force once this node knows a revision, and a new member's file
- * never before another member has vouched for it.
+ * Invariant: a file is never put in force once this node knows a revision, and no request is served
+ * from a new member's files until another member has reported the same ones.
  *
  * Members send two kinds of messages, once per round and without acknowledgment. A *report* has the
  * digests and states of the files, and decides on the adoption. A *served digest* covers what is
@@ -67,8 +68,7 @@ struct watched_file {
 	bool missing;          /* that is because the file does not exist */
 	bool may_be_outdated;  /* the last read was overdue */
 	bool is_accepted;      /* the last attempt to load it, before any revision, succeeded */
-	/* These contents were in force in FILES_FOLLOWED, so they are no unapplied edit (edits.h).
-	 */
+	/* These contents were in force in FILES_FOLLOWED, so they do not count as an edit. */
 	bool was_followed;
 };
 
@@ -135,7 +135,7 @@ static bool read_file(struct watched_file *file)
 	return true;
 }
 
-/* The servers are loaded in any mode, because the store holds the upstreams back (store.h). */
+/* The servers are loaded even while they are withheld, because no upstream starts then. */
 static void serve_file(struct gateway *gw, enum revision_part part)
 {
 	struct watched_file *file = &gw->revision_files->parts[part];

@@ -1,16 +1,17 @@
 /* Every outgoing message stays in h->messages until it has ended, and is sent in one or more
  * *attempts*, each an HTTP request. The standalone GET stream is a message too. The phases are:
  *
- *   QUEUED     To IN_FLIGHT when it is due, and no handshake message is ahead of it.
- *   IN_FLIGHT  To DONE when its JSON-RPC response arrives or it is canceled. If the attempt ends
- *              first, the retry policy returns it to QUEUED, holds it, fails it, or drops it
- *              because it needs no response.
+ *   QUEUED     To IN_FLIGHT when it is due, and no handshake message is ahead of it. It fails
+ *              instead if another attempt is unsafe, or if a cluster stays unavailable.
+ *   IN_FLIGHT  To DONE when its JSON-RPC response arrives. If the attempt ends first, the retry
+ *              policy returns it to QUEUED, holds it, fails it, or drops it as delivered.
  *   HELD       Its error may mean that the session is lost. A session check (session_check.h)
  *              either closes the transport, or releases the message to finish_attempt().
  *   CANCELING  Cluster only: it was canceled before its response headers arrived. When they do,
  *              the cancellation is sent again, and the message is dropped.
  *   DONE       Dropped when its HTTP request ends, or after MCP_HTTP_LINGER_MS.
  *
+ * Canceling drops a sessionless or unsent request at once, and makes any other CANCELING or DONE.
  * drop_message() is the only place that frees a message.
  *
  * Invariant: a mutating call is never sent again if that could run it twice. retry_is_unsafe() is
@@ -21,11 +22,11 @@
  *   upstream_on_complete()  For any MCP server. An attempt is repeated only if it was not sent or
  *                           was refused, for a few seconds, and a broken stream is resumed. The
  *                           transport closes if the server stays unreachable or loses the session.
- *   cluster_on_complete()   For an erlmcp cluster, as the stdio bridge sees it. Any attempt is
- *                           repeated at once, on a node that the caller chooses, because the
- *                           cluster deduplicates calls. A lost session is replaced.
+ *   cluster_on_complete()   For an erlmcp cluster, which deduplicates calls. An attempt that is
+ *                           interrupted, or gets 429 or 502 to 504, is repeated on any node: first
+ *                           at once, and then with backoff. A lost session is replaced.
  *
- * Elsewhere, h->cluster only selects details of erlmcp's dialect, such as its headers. */
+ * h->cluster also affects which retries are safe, the handshake, cancellation and some headers. */
 #include "mcp/client/http.h"
 
 #include <assert.h>
@@ -34,6 +35,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/buf.h"
@@ -959,9 +961,9 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 		mcp_http_fail(h, NULL, failure != NULL ? failure : reason);
 	} else if (rejected && h->had_server_stream && is_session_expired(h, m, NULL)) {
 		fail_expired(h, NULL);
-	} else if (m->status_code ==
-	           409) { /* a former client of the session still has the stream */
-		m->failed_attempts = m->failed_attempts > 0;
+	} else if (m->status_code == 409) {
+		/* A former client of the session still has the stream. The delay must not grow. */
+		m->failed_attempts = MIN(m->failed_attempts, 1);
 		http_message_back_off(m, &h->random, h->now_ms, SSE_RETRY_DEFAULT_MS);
 	} else if (rejected && offers_no_stream(h, m->status_code)) {
 		drop_message(h, m);
@@ -1258,7 +1260,7 @@ bool mcp_http_on_complete(struct mcp_http *h, int64_t now_ms, uint64_t http_id, 
 		drop_message(h, m);
 		return false;
 	}
-	interrupted = failure != NULL || m->is_sse;
+	interrupted = failure != NULL || m->is_sse; /* a stream has ended before its response */
 	unavailable = interrupted || m->status_code == 429 || m->status_code == 503;
 	if (h->cluster)
 		cluster_on_complete(h, m, interrupted, sent);

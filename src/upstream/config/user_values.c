@@ -3,15 +3,13 @@
  *
  *   1. user_values_add() splits it into a *template*, a sequence of parts (struct part). Ordinary
  *      variables are expanded now, and become literal text.
- *   2. user_values_finish_config() checks the templates against the rest of the entry. It also
- * reads "discovery", which has their values for an instance that belongs to no user.
+ *   2. user_values_finish_config() checks the templates against the rest of the entry, and reads
+ *      "discovery", which has their values for an instance that belongs to no user.
  *   3. For a user's call, user_values_compute() concatenates the parts of each template. A missing
- *      secret or an unsafe name denies the call.
+ *      file or an unsafe name denies the call. The instance keeps the values, and decides when to
+ *      repeat this step. The upstream only keeps the secrets, to redact them.
  *   4. A template with ${user:jwt} is *signed*. Step 3 omits it, because its token expires, and the
  *      transport calls user_values_write_signed() for each request.
- *
- * There is no other state: the instance keeps the computed values, and decides when to repeat
- * step 3.
  *
  * Invariant: the result of concatenation is never expanded again, so neither a name nor a secret
  * can introduce a reference. Every secret is registered for redaction before it is used.
@@ -429,6 +427,7 @@ static void check_file_names(const struct upstream_config *config, const char *p
 		offset += strlen(name) + 1;
 		if (user_name_fold(name, lowercase, sizeof lowercase) == name)
 			continue;
+		/* Keep the %XX escapes in uppercase, as append_file_name() writes them. */
 		for (const char *at = name; (at = strchr(at, '%')) != NULL; at++)
 			memcpy(lowercase + (at - name), at, strnlen(at, strlen("%XX")));
 		if (strcmp(name, lowercase) != 0 && !is_listed(&names, lowercase))
@@ -458,8 +457,8 @@ void user_values_check_files(const struct upstream_config *config)
 }
 
 /* Error details go only to the log, so that clients do not learn where secrets are stored. */
-static bool append_secret(struct upstream_config *config, const char *dir, const char *user,
-                          json_t **secrets, struct buf *b)
+static bool append_user_file(struct upstream_config *config, const char *dir, const char *user,
+                             json_t **secrets, struct buf *b)
 {
 	char cause[UPSTREAM_REASON_MAX] = "out of memory";
 	enum status st = ST_NOMEM;
@@ -487,8 +486,8 @@ static bool append_secret(struct upstream_config *config, const char *dir, const
 }
 
 /* Return whether the user's name could make the value refer to another user's path. A process may
- * use any variable as a path. If the value visibly is a path or URL, the name must not end it
- * either, as in a list of paths or before a query. */
+ * use any variable as a path. If the value visibly is a path or URL, the name must not contain
+ * any other separator either, such as the : of a list of paths or the ? of a query. */
 static bool name_escapes_path(const struct upstream_config *config, json_t *parts, const char *user)
 {
 	bool is_path = false;
@@ -529,7 +528,7 @@ static bool append_part(struct upstream_config *config, struct part part, const 
 		buf_printf(b, "%s", json_string_value(json_object_get(stored, part.text)));
 		break;
 	case PART_FILE:
-		return append_secret(config, part.text, user, secrets, b);
+		return append_user_file(config, part.text, user, secrets, b);
 	case PART_JWT: /* signed templates are not computed */
 		break;
 	}
@@ -604,10 +603,10 @@ char *user_values_destination(const struct upstream_config *config)
 	return json_dumps(command, JSON_COMPACT);
 }
 
-json_t *user_values_compute(struct upstream_config *config, const char *user, const char *secret,
-                            json_t **secrets, char *reason)
+json_t *user_values_compute(struct upstream_config *config, const char *user,
+                            const char *stored_json, json_t **secrets, char *reason)
 {
-	json_auto_t *stored = config->needs_secret ? json_loads(secret, 0, NULL) : NULL;
+	json_auto_t *stored = config->needs_secret ? json_loads(stored_json, 0, NULL) : NULL;
 	json_t *values = json_object();
 	bool ok = true;
 	const char *name;

@@ -46,10 +46,10 @@ CHECKED enum status user_values_finish_config(struct upstream_config *config, ch
 
 /* Read the user's files and return a new object with the user's variables or headers, as {NAME:
  * VALUE}. The files' contents are added to *secrets (see secrets_add()) and to the upstream's
- * personal_secrets, as are those in secret, a USER_CREDENTIAL_SECRET. Returns NULL if the call must
- * be denied. */
-json_t *user_values_compute(struct upstream_config *config, const char *user, const char *secret,
-                            json_t **secrets, char *reason);
+ * personal_secrets, as are those in stored_json. That is the text of a USER_CREDENTIAL_SECRET,
+ * which has every wanted secret. Returns NULL if the call must be denied. */
+json_t *user_values_compute(struct upstream_config *config, const char *user,
+                            const char *stored_json, json_t **secrets, char *reason);
 
 /* Return what a user's stored credential is bound to: the upstream's URL, or its command and
  * arguments. The caller frees the result, which is NULL if they are not UTF-8. */

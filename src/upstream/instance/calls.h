@@ -48,7 +48,7 @@ void instance_flush_held_results(struct instance *inst, int64_t now_ms);
 bool instance_dispatch_input_request(struct instance *inst);
 /* Record that the upstream has shown that it is working on the call. */
 void upstream_call_note_activity(struct upstream_call *pending);
-/* Record that the call ends without a response, so the upstream may still be running it. */
+/* Record that the call ends without a response, so that it may still ask for input. */
 void upstream_call_abandon(const struct upstream_call *pending);
 /* Account for the time that calls wait for input, and withdraw an input request that no client
  * attends to if it holds up another call ("Unanswered input requests" in

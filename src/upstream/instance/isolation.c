@@ -68,7 +68,7 @@ static bool has_abandoned_calls(const struct instance *inst)
 }
 
 /* MCP does not acknowledge cancellation, so allow the call one more timeout period to stop. */
-void upstream_call_mark_abandoned(const struct upstream_call *pending)
+void upstream_call_mark_still_running(const struct upstream_call *pending)
 {
 	struct instance *inst = pending->instance;
 	const bool several = has_abandoned_calls(inst) && inst->abandoned_client != pending->client;

@@ -41,8 +41,9 @@ bool instance_would_share_session(const struct instance *inst, const struct affi
  * messages. Two calls on inst get the same ID only if they are known to come from the same client,
  * so each sessionless call gets a new one. */
 uint64_t instance_identify_client(struct instance *inst, const struct call *call);
-/* Record that a call ends without a response, so the upstream may still be running it. */
-void upstream_call_mark_abandoned(const struct upstream_call *pending);
+/* Count the client of a call that has ended as active for one more timeout, because the upstream
+ * may still be working on that call. */
+void upstream_call_mark_still_running(const struct upstream_call *pending);
 /* Return whether the upstream has got as far as the call's input request, and no answer. */
 bool upstream_call_stands_at_input(const struct upstream_call *pending);
 /* Return the ID (from instance_identify_client()) of the client that should receive a request or

@@ -9,17 +9,18 @@
  *   WRITING_AND_DUE  WRITING_AND_DUE                   DUE           DUE
  *
  * A change is a list that differs, a tool that turns out to be mutating, a new owner, or the end of
- * the process or session. A write starts once the tools have arrived (has_unsaved_overrides()), and
+ * the process or session. A write starts once the tools have arrived (is_ready_to_write()), and
  * after a failure only with a delay. It leaves out lists that have yet to arrive, so each of those
- * counts as a change. An instance that is being discarded starts no write.
+ * counts as a change. An instance that is discarded, or whose node stops, treats its write as
+ * successful, and starts no other. Its successor gets the real outcome, in whatever state it is.
  *
- * Invariant: in SAVED, the store has no overrides that this instance knows to be out of date. The
- * results of calls are held while a write is due or in progress, so that a client that has a result
- * also sees the lists that its call has changed.
+ * Invariant: in SAVED, an instance that is in service knows of nothing that the store lacks. The
+ * results of calls are held while a write is ready or in progress, so that a client that has a
+ * result also sees the lists that its call has changed.
  *
  * A *generation* is a family of protocol versions, with or without sessions. A *dual* upstream
  * supports both, and has separate lists for each. *Hints* say which tools are read-only with the
- * instance's own credentials. */
+ * instance's own credentials. A *refresh* is the periodic fetch of lists that have expired. */
 #include "upstream/instance/lists.h"
 
 #include <sys/param.h>
@@ -100,7 +101,7 @@ void instance_mark_mutating(struct instance *inst, const char *name, const json_
 	list_replace(list, (struct list){LIST_PRESENT, tools, list->home});
 	measure_lists(&inst->lists);
 	instance_overrides_changed(inst);
-	/* An overdue list counts as failed. */
+	/* The call has given up waiting for the tools, so the write must not wait for them. */
 	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
 		inst->lists.received[gen] |= 1U << CATALOG_TOOL;
 }
@@ -116,7 +117,7 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 
 	if (kind == CATALOG_TOOL && inst->upstream->config->needs_login) {
 		/* A lister may have stored other hints. A mere refresh does not check that, because
-		 * the read would keep an idle session alive. */
+		 * a write first reads the session, which would keep an idle one alive. */
 		if (!state->is_refresh ||
 		    json_equal(overrides->hints, state->hints[generation]) != 1)
 			instance_overrides_changed(inst);
@@ -149,7 +150,7 @@ static unsigned received_lists(const struct instance *inst)
  * Until the tools have arrived, storing would briefly remove the overrides of an earlier process.
  * A detached instance would overwrite those of its successor. A refresh is in no hurry, and waits
  * for the other lists as well. */
-static bool has_unsaved_overrides(const struct instance *inst)
+static bool is_ready_to_write(const struct instance *inst)
 {
 	if (inst->lists.is_refresh && !instance_has_all_lists(inst))
 		return false;
@@ -192,7 +193,7 @@ void instance_store_overrides(struct instance *inst, int64_t now_ms)
 	struct instance_lists *state = &inst->lists;
 	struct overrides overrides;
 
-	if (!has_unsaved_overrides(inst) || is_writing(inst) || !is_attempt_due(inst, now_ms))
+	if (!is_ready_to_write(inst) || is_writing(inst) || !is_attempt_due(inst, now_ms))
 		return;
 	overrides = overrides_to_store(inst);
 	state->stored_early = !instance_has_all_lists(inst);
@@ -211,7 +212,7 @@ void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms
 }
 
 /* A stateless upstream has the same lists for all clients, so a difference means that the catalog
- * is out of date. */
+ * is out of date. It is then made to look expired, so that discovery fetches it again. */
 static void check_catalog(struct upstream *up, enum catalog_kind kind, json_t *list,
                           enum mcp_generation generation)
 {
@@ -381,7 +382,7 @@ bool instance_lists_are_changing(struct instance *inst)
 	const int64_t now_ms = upstream_set_now_ms(inst->upstream->set);
 
 	return (inst->client != NULL && mcp_client_expedite_lists(inst->client, now_ms)) ||
-	       is_writing(inst) || has_unsaved_overrides(inst);
+	       is_writing(inst) || is_ready_to_write(inst);
 }
 
 static bool may_have_overrides(const struct instance *inst)
