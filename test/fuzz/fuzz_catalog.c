@@ -6,6 +6,7 @@
 #include "mcp/payload.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/list_notes.h"
+#include "upstream/catalog/mismatches.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 
@@ -73,6 +74,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	upstream_config_read_plain_settings(&config);
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
 		check_list(&up, kind, (struct bytes_view){data, size});
-	json_decref(up.mismatches);
+	mismatches_clear(&up);
 	return 0;
 }

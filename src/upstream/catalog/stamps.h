@@ -5,8 +5,8 @@
  * at which a node found it changed. A stamp always exceeds the one that it replaces, so clocks only
  * decide between concurrent changes of the same list.
  *
- * The stamps of a generation are an object with an integer for each stored name. Nodes of 0.7.0
- * pass them on unchanged or lack them, so a publication wins unless its stamp is older. */
+ * The stamps of a generation are an object with an integer for each stored name. A publication
+ * wins unless its stamp is older, so one that 0.7.0 has stored without stamps is accepted. */
 #ifndef UPSTREAM_CATALOG_STAMPS_H
 #define UPSTREAM_CATALOG_STAMPS_H
 
@@ -20,8 +20,7 @@ void list_stamps_advance(struct upstream_lists *known, const struct upstream_lis
 
 /* Remove the members of a publication that are older than the known lists, unless accepts_all is
  * set, and take over the stamps of the others. Returns whether any was older. That includes one
- * with the known content, because a node of 0.7.0 would publish its next change with the older
- * stamp. */
+ * with the known content. */
 bool list_stamps_filter(struct upstream_lists *known, struct upstream_lists *publication,
                         bool accepts_all);
 
