@@ -149,16 +149,50 @@ def test_program_inherits_nothing():
         assert len(notes.requests) == requests
 
 
+def test_node_without_the_setting():
+    """a node that has yet to be restarted with the setting also treats a JWT as a program's"""
+    personal = {
+        "command": "${PYTHON:-python3}",
+        "args": [server_path("env_server.py")],
+        "state": "user",
+        "sandbox": False,
+        "env": {"TOKEN": "${user:secret}"},
+    }
+    with OpenIdProvider() as provider, Cluster(3, provider=False, personal=personal) as lab:
+        entry = lab.serve("personal").nodes[0]
+        alice = Person(lab, "alice")
+        page = alice.browser.open("/account")
+        assert alice.browser.submit(page, "Save", secret="alices-secret").status == 200
+        entry.admin("key", "revoke", alice.key)
+        entry.stop()
+        lab.provider = provider
+        lab.use_provider(provider.issuer)
+        # The server cannot start on this node, so calls are placed on the others.
+        entry.settings.update(settings_for_programs(lab), PYTHON="/bin/false")
+        entry.start()
+        lab.wait_serving()
+        wait_until(
+            lambda: entry.log.grep("MCP server personal: .*exit"),
+            WAIT_TIMEOUT_S,
+            "the server fails on that node",
+        )
+        for number in range(3):
+            program = lab.as_program(preferred_username="alice", sub=f"client-{number}")
+            assert "a program cannot" in str(program.request("tools/call", name="personal_env"))
+
+
 def test_assertion_needs_a_known_recipient():
     """without an issuer, the upstream's own authorization server does not get the assertion"""
-    oauth = {"tokenParams": {"client_assertion": "workload-token", "audience": "notes"}}
+    oauth = {
+        "params": {"client_assertion": "workload-token"},
+        "tokenParams": {"client_assertion": "workload-token", "audience": "notes"},
+    }
     with ProtectedUpstream() as notes, SignInCluster(
         1, provider=False, notes={"url": notes.url, "oauth": oauth}
     ) as lab:
         Person(lab.serve("notes"), "alice").connect("notes")
-        requests = str([request for request in notes.requests if request[0] == "/token"])
-        assert "audience" in requests
-        assert "client_assertion" not in requests
+        assert "audience" in str(notes.requests)
+        assert "workload-token" not in str(notes.requests)
         assert lab.nodes[0].log.grep('ignoring "client_assertion"')
 
 

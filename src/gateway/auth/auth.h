@@ -191,7 +191,8 @@ const struct table_mirror *auth_logins(const struct gateway *gw);
 size_t auth_find_logins(const struct gateway *gw, const char *user, const struct table_row **ret,
                         size_t max);
 
-/* Return whether the identity is that of a JWT while people sign in (oauth_keep_sign_in). */
+/* Return whether the identity is that of a JWT while people sign in (oauth_keep_sign_in). A node
+ * that accepts no JWTs assumes so, because another node may have been given the setting first. */
 bool auth_is_program(const struct gateway *gw, const struct user_identity *identity);
 
 /* Return whether this node knows of a block of a user's principal. user is its name, or "" if that

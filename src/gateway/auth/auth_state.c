@@ -114,7 +114,7 @@ static bool is_from_jwt(const struct user_identity *identity)
 
 bool auth_is_program(const struct gateway *gw, const struct user_identity *identity)
 {
-	return gw->config.jwt_use == JWT_FOR_PROGRAMS && is_from_jwt(identity);
+	return gw->config.jwt_use != JWT_FOR_EVERYONE && is_from_jwt(identity);
 }
 
 const struct table_mirror *auth_last_uses(const struct gateway *gw)
@@ -287,7 +287,7 @@ static const char *find_program_conflict(const struct authentication *a)
 	const char *name = a->caller.identity.user;
 	const char *ignored;
 
-	if (!auth_is_program(gw, &a->caller.identity))
+	if (gw->config.jwt_use != JWT_FOR_PROGRAMS || !is_from_jwt(&a->caller.identity))
 		return NULL;
 	if (find_rows(gw->auth->accounts_by_user, name) != NULL ||
 	    find_rows(gw->auth->accounts_by_principal, a->caller.principal) != NULL)

@@ -223,6 +223,10 @@ static enum status read_login(struct upstream_config *config, json_t *oauth, cha
 			    "\"authorizationUrl\"",
 			    need_issuer[i]);
 	}
+	if (json_object_del(json_object_get(kept, "params"), "client_assertion") == 0)
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "ignoring \"client_assertion\" in \"params\", which users see: use "
+		             "\"tokenParams\"");
 	st = read_options(config, kept, OAUTH_CONNECTION, &config->login, reason);
 	config->hides_descriptions = json_is_false(json_object_get(kept, "shareDescriptions"));
 	return st;
