@@ -162,12 +162,7 @@ static void reply_status_error(struct api_call *call, enum status st)
 	for (i = 0; status_name(st)[i] != '\0' && i + 1 < sizeof reason; i++)
 		reason[i] = (char)tolower((unsigned char)status_name(st)[i]);
 	reason[i] = '\0';
-	api_error(call,
-	          term_tuple2(a, term_atom(a, reason),
-	                      text_term(a, st == ST_UNSUPPORTED
-	                                       ? "cannot compare state while a member runs an "
-	                                         "earlier release; upgrade all members first"
-	                                       : status_text(st))));
+	api_error(call, term_tuple2(a, term_atom(a, reason), text_term(a, status_text(st))));
 }
 
 /* If a member has a conflicting log, complete the call with {error, {log_conflict, Text}} and

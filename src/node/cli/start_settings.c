@@ -28,7 +28,7 @@
 	"@(OTEL_*|CREDENTIALS_DIRECTORY|SSL_CERT_@(FILE|DIR)|@(HTTP|HTTPS|NO)_PROXY|" \
 	"@(http|https|no)_proxy)"
 
-enum { COMPARE_TIMEOUT_MS = 1000, CONTROL_TIMEOUT_MS = 5000 };
+enum { COMPARE_TIMEOUT_MS = 1000 };
 
 /* --- Records --------------------------------------------------------------------------------- */
 
@@ -163,48 +163,6 @@ static json_t *read_record(const struct cli *c, pid_t pid)
 	return json_incref(record);
 }
 
-/* Return the rest of a setting's line in the output of config_print_public(), or NULL. */
-static const char *find_public_value(const char *text, const char *name)
-{
-	const size_t len = strlen(name);
-
-	for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
-		line += strspn(line, "\n");
-		if (strncmp(line, name, len) == 0 && line[len] == ' ')
-			return line + len + strspn(line + len, " =");
-	}
-	return NULL;
-}
-
-/* Make up a record from the settings that the node gives for a bug report. These show whether a
- * text is set, but not its value, and no sources. Returns NULL if the node does not respond. */
-static json_t *ask_for_record(const struct cli *c)
-{
-	static const char *const args[] = {"settings"};
-	const struct control_request request = {c->config.values.data_dir, "diagnostics", args, 1,
-	                                        CONTROL_TIMEOUT_MS};
-	AUTO_BUF own = buf_with_limit(CONFIG_FILE_MAX);
-	AUTO_CONTROL_RESULT reply = {0};
-	json_t *settings;
-
-	if (control_call(&request, &reply) != ST_OK || reply.exit_code != 0)
-		return NULL;
-	config_print_public(&c->config.values, &own);
-	settings = json_object();
-	for (size_t k = 0; k < config_n_keys; k++) {
-		const char *name = config_keys[k].name;
-		const char *theirs = find_public_value(buf_text(&reply.out), name);
-		const char *ours = find_public_value(buf_text(&own), name);
-
-		if (theirs == NULL || ours == NULL ||
-		    strncmp(theirs, ours, strcspn(ours, "\n") + 1) == 0)
-			continue;
-		(void)json_object_set_new(
-		    settings, name, json_pack("{s:i, s:s}", "digest", -1, "source", "unknown"));
-	}
-	return json_pack("{s:o}", "settings", settings);
-}
-
 /* --- Comparing ------------------------------------------------------------------------------- */
 
 static bool has_source(const json_t *setting, const char *source)
@@ -263,8 +221,6 @@ static void write_differences(void *arg, int fd)
 	if (lockfile_holder(c->config.values.data_dir, &pid) != ST_OK)
 		return;
 	record = read_record(c, pid);
-	if (record == NULL && comparison->thorough)
-		record = ask_for_record(c);
 	for (size_t k = 0; k < config_n_keys; k++) {
 		const char *name = config_keys[k].name;
 		const json_t *started = json_object_get(json_object_get(record, "settings"), name);
@@ -386,16 +342,8 @@ bool start_settings_allow_restart(const struct cli *c)
 		              c->config.values.data_dir);
 		return true;
 	}
-	record = ask_for_record(c);
-	if (record == NULL) {
-		(void)fprintf(stderr,
-		              "erlmcp: cannot restart: the node does not report its settings. "
-		              "Run this command as its user, or use `erlmcp stop` and "
-		              "`erlmcp start`\n");
-		return false;
-	}
 	(void)fprintf(stderr,
-	              "erlmcp: warning: the node did not record its settings, so a different "
-	              "cookie, path or other text cannot be detected\n");
-	return check_restart(c, record);
+	              "erlmcp: cannot restart: there is no readable record of the node's settings. "
+	              "Run this command as its user, or use `erlmcp stop` and `erlmcp start`\n");
+	return false;
 }

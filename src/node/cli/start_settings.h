@@ -24,13 +24,13 @@ void start_settings_record(const struct cli *c);
  * for at most a second. */
 void start_settings_warn(const struct cli *c);
 
-/* Like start_settings_warn(), but includes all options, and asks a node that has no record. Returns
- * an array of the names, which the caller owns, or NULL if they are unknown. */
+/* Like start_settings_warn(), but includes all options. Returns an array of the names, which the
+ * caller owns, or NULL if they are unknown. */
 json_t *start_settings_diagnose(const struct cli *c);
 
 /* Name the settings that a restart would change on stderr. Returns false after printing an error if
  * it would lose one that the caller has neither replaced nor deleted from the node's files, or if
- * there is no node to restart. */
+ * there is no node to restart, or no record of a running one. */
 bool start_settings_allow_restart(const struct cli *c);
 
 #endif

@@ -1,5 +1,5 @@
 /* Compares the settings that must match on all members, by the digests in their reports, and raises
- * ALARM_SETTINGS_DIFFER. Also tells the frontend whether they are upgraded. Main loop only. */
+ * ALARM_SETTINGS_DIFFER. Main loop only. */
 #ifndef NODE_WATCH_SETTINGS_WATCH_H
 #define NODE_WATCH_SETTINGS_WATCH_H
 

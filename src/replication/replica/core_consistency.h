@@ -17,8 +17,7 @@ enum {
 };
 
 /* Completion callback for a consistency check. The result r is NULL unless st is ST_OK, and is
- * valid only during the callback. ST_UNSUPPORTED means that the state version has no digest
- * checkpoints. */
+ * valid only during the callback. */
 typedef void (*core_consistency_cb)(void *arg, enum status st, const struct consistency_check *r);
 
 /* Start a consistency check, or join the one in progress. The check replicates a digest checkpoint,

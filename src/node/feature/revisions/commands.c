@@ -202,17 +202,13 @@ static enum status send_local(const struct command *command, const char *text, s
 	                                        (const char *const[]){id, text}, 2,
 	                                        REQUEST_TIMEOUT_MS};
 	struct control_result result;
-	enum status st = ST_OK;
 
 	(void)snprintf(id, sizeof id, "%u", command->id);
 	if (cli_request(command->cli, &request, &result) != CLI_OK)
 		return ST_CLOSED;
-	if (result.exit_code != CLI_OK)
-		st = strstr(buf_text(&result.err), "does not support") != NULL ? ST_UNSUPPORTED
-		                                                               : ST_CLOSED;
 	*ret = result.out;
 	buf_close(&result.err);
-	return st;
+	return result.exit_code == CLI_OK ? ST_OK : ST_CLOSED;
 }
 
 /* Replace *response with the node's. */
