@@ -1,18 +1,18 @@
 /* A call can be stuck while every node looks healthy, so that nothing else would ever end it. This
- * file keeps no state machine of its own. On every tick, find_wait() derives from the call's state
+ * file keeps no state machine of its own. On every tick, count_wait() derives from the call's state
  * (call.h) what it is waiting for. The time is added to call->waits, and at the limit (timeout.h):
  *
- *   OWNER     No node has accepted it. It is routed again, which fails it.
- *   COMMIT    A journal event is not committed. Its listeners are released, to try another node.
- *   FOLLOWED  Another node executes it. That has no limit, with two exceptions. If the node says
+ *   owner     No node has accepted it. It is routed again, which fails it.
+ *   commit    A journal event is not committed. Its listeners are released, to try another node.
+ *   followed  Another node executes it. That has no limit, with two exceptions. If the node says
  *             that it does not have the call, the call is *orphaned*, and this node claims it after
  *             a grace period. And a read-only call that is down to its last attempt does not fail
  *             over while its client is being asked for input. That deferral ends at the timeout,
  *             after which the loss of the owner starts the last attempt.
- *   INPUT     Its provider waits for the client's answer. It ends with an error. Before that, an
+ *   input     Its provider waits for the client's answer. It ends with an error. Before that, an
  *             attempt that the client has repeated is dropped, and the input request of a task that
  *             nobody fetches is pushed to its session.
- *   NONE      Its provider or its owner works on it and enforces the timeout, or it is done.
+ *   none      Its provider or its owner works on it and enforces the timeout, or it is done.
  *
  * Two more timers run beside that wait. A running call renews its journal, so that this does not
  * expire, and a call stops waiting for a late outcome (late_outcome.h) after its longest duration.
@@ -44,8 +44,6 @@ enum {
 	HANDOFF_US = 1000000,     /* allowed for a handoff's claim to commit and reach this node */
 	DELAY_MIN_US = 1000000,   /* a shorter delay of a request is ordinary latency */
 };
-
-enum wait_kind { WAIT_NONE, WAIT_OWNER, WAIT_COMMIT, WAIT_FOLLOWED, WAIT_INPUT };
 
 #define UNANSWERED_MESSAGE "the server asked the user for input and got no answer in time"
 #define MUTATION_ADVICE    ". Outcome unknown: the call may have taken effect. Check before retrying"
@@ -201,27 +199,31 @@ static void keep_journal(struct gateway_call *call, int64_t elapsed_us)
 	gateway_call_append(call, &(struct journal_event){.type = JOURNAL_RENEW});
 }
 
-static enum wait_kind find_wait(const struct gateway_call *call)
+static void count_wait(struct gateway_call *call, int64_t elapsed_us)
 {
 	switch (call->state) {
 	case CALL_ROUTING:
-		return WAIT_OWNER;
 	case CALL_FORWARDED: /* the relay is open unless the owner has declined the call */
-		return call->forward.relay == 0 ? WAIT_OWNER : WAIT_NONE;
+		if (call->state == CALL_ROUTING || call->forward.relay == 0)
+			wait_for_owner(call, elapsed_us);
+		break;
 	case CALL_BEGINNING:
 	case CALL_CLAIMING:
 	case CALL_COMPLETING:
-		return WAIT_COMMIT;
+		wait_for_commit(call, elapsed_us);
+		break;
 	case CALL_FOLLOWING:
-		return WAIT_FOLLOWED;
+		wait_as_follower(call, elapsed_us);
+		break;
 	case CALL_RUNNING:
-		return call->on_input != NULL ? WAIT_INPUT : WAIT_NONE;
+		if (call->on_input != NULL)
+			wait_for_input(call, elapsed_us);
+		break;
 	case CALL_NEW:
 	case CALL_DONE:
 	case CALL_STATES:
 		break;
 	}
-	return WAIT_NONE;
 }
 
 static void check_call(struct gateway_call *call, void *arg)
@@ -232,22 +234,7 @@ static void check_call(struct gateway_call *call, void *arg)
 		call->waits.executor_us = 0;
 	if (call->state == CALL_RUNNING && call->replication == CALL_JOURNALED)
 		keep_journal(call, elapsed_us);
-	switch (find_wait(call)) {
-	case WAIT_NONE:
-		break;
-	case WAIT_OWNER:
-		wait_for_owner(call, elapsed_us);
-		break;
-	case WAIT_COMMIT:
-		wait_for_commit(call, elapsed_us);
-		break;
-	case WAIT_FOLLOWED:
-		wait_as_follower(call, elapsed_us);
-		break;
-	case WAIT_INPUT:
-		wait_for_input(call, elapsed_us);
-		break;
-	}
+	count_wait(call, elapsed_us);
 	if (call->awaits_late_outcome)
 		wait_for_late_outcome(call, elapsed_us);
 }

@@ -67,13 +67,9 @@ enum {
 
 static const char *const part_names[REVISION_PARTS] = {"servers", "rules"};
 
-/* The state of one node's check. The values are sent between nodes. */
-enum check_state {
-	CHECK_MISSING, /* not started; a member has yet to receive the documents */
-	CHECK_RUNNING, /* upstreams are on trial */
-	CHECK_PASSED,
-	CHECK_FAILED,
-};
+/* The state of one node's check, as it is sent between nodes. It is missing until the node has the
+ * documents, and running while upstreams are on trial. */
+enum check_state { CHECK_MISSING, CHECK_RUNNING, CHECK_PASSED, CHECK_FAILED };
 
 /* This node's check of a change. */
 struct check {
@@ -122,11 +118,9 @@ struct change {
 	void *arg;
 	struct policy policy;
 	enum phase phase;
-	enum revision_change_outcome outcome; /* in PHASE_ENDED */
-	/* In PHASE_ENDED, as in struct revision_change_result. Before that, it is empty unless the
-	 * request is invalid. */
-	char error[NODE_NAME_MAX + CAUSE_MAX];
-	bool is_planned;  /* plan() has succeeded at least once */
+	enum revision_change_outcome outcome;  /* in PHASE_ENDED */
+	char error[NODE_NAME_MAX + CAUSE_MAX]; /* likewise; "" on success */
+	bool is_planned;                       /* plan() has succeeded at least once */
 	bool is_canceled; /* it ends on the next tick on which the store is not in use */
 	unsigned commits; /* that another change has beaten */
 	int64_t deadline_us;
@@ -170,6 +164,11 @@ static void send_message(struct gateway *gw, uint64_t process, json_t *message)
 		                          (struct bytes_view){b.base, b.len});
 }
 
+static bool is_rollback(const struct change *change)
+{
+	return change->request.kind == CHANGE_KIND_ROLLBACK;
+}
+
 static struct policy choose_policy(const struct revision_change *request)
 {
 	const bool is_careful = !request->force;
@@ -187,8 +186,7 @@ static struct policy choose_policy(const struct revision_change *request)
 	case CHANGE_KIND_ROLLBACK: /* its rules have been in force before */
 		break;
 	case CHANGE_KIND_ADOPTION: /* no member serves anything else, and nobody reads a warning */
-		policy = (struct policy){.rejects_literals = true};
-		break;
+		return (struct policy){.rejects_literals = true};
 	}
 	return policy;
 }
@@ -320,24 +318,18 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 
 /* --- The end of a change --------------------------------------------------------------------- */
 
-static const char *audited_action(const struct revision_change *request)
-{
-	if (request->dry_run)
-		return "dry_run";
-	return request->kind == CHANGE_KIND_ROLLBACK ? "rollback" : "apply";
-}
-
 static void audit_change(const struct change *change, const struct revision_change_result *result)
 {
 	const struct revision_change *request = &change->request;
 	const bool succeeded = result->error[0] == '\0';
 	const enum call_outcome failure =
 	    result->outcome == CHANGE_UNKNOWN ? CALL_OUTCOME_UNKNOWN : CALL_OUTCOME_ERROR;
+	const char *action = is_rollback(change) ? "rollback" : "apply";
 	AUTO_BUF detail = buf_with_limit(REPORT_MAX);
 
 	buf_printf(&detail, "%srevision %" PRIu64,
 	           result->outcome == CHANGE_APPLIED ? "" : "based on ", result->number);
-	if (request->kind == CHANGE_KIND_ROLLBACK)
+	if (is_rollback(change))
 		buf_printf(&detail, ", back to %" PRIu64, request->target);
 	for (size_t part = 0; part < REVISION_PARTS; part++) {
 		if (request->parts[part] != NULL)
@@ -351,7 +343,7 @@ static void audit_change(const struct change *change, const struct revision_chan
 		buf_printf(&detail, ": %s", change->message);
 	gateway_record_change(
 	    change->gw, &(struct admin_change){.time_ms = frontend_wall_ms(change->gw->frontend),
-	                                       .action = audited_action(request),
+	                                       .action = request->dry_run ? "dry_run" : action,
 	                                       .via = change->via,
 	                                       .operator_name = change->author,
 	                                       .detail = buf_text(&detail),
@@ -581,8 +573,7 @@ static bool plan(struct change *change)
 	if (!check_condition(change) ||
 	    (change->policy.rejects_outdated && !check_outdated_copies(change)))
 		return false;
-	if (change->request.kind == CHANGE_KIND_ROLLBACK && !change->is_planned &&
-	    !load_rollback_target(change))
+	if (is_rollback(change) && !change->is_planned && !load_rollback_target(change))
 		return false;
 	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
 		json_auto_t *wanted = NULL;
@@ -695,7 +686,7 @@ static void describe_change(struct change *change, const struct buf *preview)
 	json_t *replaced = change->replaced[REVISION_SERVERS];
 
 	describe_unusable_grants(change);
-	if (change->request.kind == CHANGE_KIND_ROLLBACK)
+	if (is_rollback(change))
 		buf_printf(&change->report, "rollback from revision %" PRIu64 " to %" PRIu64 "\n",
 		           change->base, change->request.target);
 	if (servers != NULL)
@@ -752,8 +743,7 @@ static void commit_proposal(struct change *change, uint64_t base)
 	    .author = change->author,
 	    .via = change->via,
 	    .forced = change->policy.is_forced,
-	    .rollback_to =
-	        change->request.kind == CHANGE_KIND_ROLLBACK ? change->request.target : 0};
+	    .rollback_to = is_rollback(change) ? change->request.target : 0};
 
 	revision_commit(change->gw, &proposal, on_committed, change);
 }
@@ -981,14 +971,12 @@ static void report_progress(struct change *change)
 
 static void start_local_check(struct change *change)
 {
-	json_t *parts[REVISION_PARTS];
+	json_t *parts[REVISION_PARTS] = {NULL};
 
 	for (size_t part = 0; part < REVISION_PARTS; part++) {
 		/* A flaw in what this node already serves must not block a forced change. */
-		const bool is_exempt =
-		    !change->policy.runs_trials && change->request.parts[part] == NULL;
-
-		parts[part] = is_exempt ? NULL : change->proposed[part];
+		if (change->policy.runs_trials || change->request.parts[part] != NULL)
+			parts[part] = change->proposed[part];
 	}
 	start_check(change->gw, &change->local, parts, change->policy.runs_trials);
 }
@@ -1049,23 +1037,15 @@ static bool check_interruption(struct change *change)
 	return true;
 }
 
-static void start_confirmation(struct change *change)
-{
-	if (change->error[0] != '\0') {
-		end_change(change, CHANGE_REJECTED);
-		return;
-	}
-	change->phase = PHASE_CONFIRM;
-	revision_confirm(change->gw, on_confirmed, change);
-}
-
 /* Called on every tick. */
 static void advance(struct change *change)
 {
 	switch (change->phase) {
 	case PHASE_NEW:
-		if (check_interruption(change))
-			start_confirmation(change);
+		if (!check_interruption(change))
+			break;
+		change->phase = PHASE_CONFIRM;
+		revision_confirm(change->gw, on_confirmed, change);
 		break;
 	case PHASE_CHECK:
 		if (check_interruption(change) && (is_plan_current(change) || plan(change)))
@@ -1120,17 +1100,18 @@ void revision_change_start(struct gateway *gw, const struct revision_change *req
 	change->local.check_all = request->check_all;
 	change->deadline_us = frontend_now_us(gw->frontend) + REVISION_CHANGE_TIMEOUT_S * 1000000LL;
 	for (size_t part = 0; part < REVISION_PARTS; part++)
-		change->request.parts[part] = request->kind == CHANGE_KIND_ROLLBACK
-		                                  ? NULL
-		                                  : json_incref(request->parts[part]);
+		change->request.parts[part] =
+		    is_rollback(change) ? NULL : json_incref(request->parts[part]);
 	(void)snprintf(change->author, sizeof change->author, "%s",
 	               request->author == NULL ? "" : request->author);
 	(void)snprintf(change->via, sizeof change->via, "%s", request->via);
 	(void)snprintf(change->message, sizeof change->message, "%s",
 	               request->message == NULL ? "" : request->message);
-	if (request->invalid != NULL)
+	if (request->invalid != NULL) {
 		(void)snprintf(change->error, sizeof change->error, "invalid input: %s",
 		               request->invalid);
+		end_change(change, CHANGE_REJECTED); /* the next tick reports that */
+	}
 	buf_init(&change->report, REPORT_MAX);
 	buf_init(&change->missed, REPORT_MAX);
 	queue_push(&gw->revision_changes->changes, &change->link);

@@ -130,12 +130,14 @@ static void write_if_needed(struct stream_record *record)
 	                                     .head.request_id = (const uint8_t *)record->request_id,
 	                                     .head.request_id_len = sizeof record->request_id,
 	                                     .done = on_written};
+	/* NOLINTBEGIN(clang-analyzer-core.NullDereference): creation ends with the request */
 	if (record->write_state == RECORD_CREATING)
 		gateway_create_internal_session(record->gateway, &record->write,
 		                                record->request->caller->principal, NULL,
 		                                JOURNAL_RETENTION_MS);
 	else
 		submit_key_write(record);
+	/* NOLINTEND(clang-analyzer-core.NullDereference) */
 }
 
 static void on_write_succeeded(struct stream_record *record, uint64_t revision)

@@ -112,10 +112,10 @@ struct mcp_client {
 	enum client_state state;
 	bool sessionless;          /* using only MCP 2026-07-28 */
 	bool stateless_http;       /* the transport has no session with the server */
+	bool survived_probe;       /* a request after the probe has been answered */
 	json_t *initialize_result; /* saved while probing or resuming; owned */
 	enum mcp_probe probe;
 	uint64_t probe_handle; /* the probe, or 0 */
-	bool survived_probe;   /* a later request has been answered */
 	json_t *discovery;     /* see mcp_client_discovery(); owned */
 	struct mcp_client_config config;
 	/* most recently assigned request handle, input handle or JSON-RPC ID */

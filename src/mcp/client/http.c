@@ -113,6 +113,11 @@ struct mcp_http {
 
 /* --- Message state --------------------------------------------------------------------------- */
 
+static bool is_server_stream(const struct http_message *m)
+{
+	return m->kind == MESSAGE_SERVER_STREAM;
+}
+
 /* Return a number that identifies the current session, or 0 if there is none. */
 static uint64_t current_session(const struct mcp_http *h)
 {
@@ -189,7 +194,7 @@ static void mcp_http_open_server_stream(struct mcp_http *h)
 	struct http_message *m;
 
 	QUEUE_EACH (struct http_message, existing, &h->messages, link) {
-		if (existing->kind == MESSAGE_SERVER_STREAM)
+		if (is_server_stream(existing))
 			drop_message(h, existing);
 	}
 	m = queue_message(h, NULL, 0);
@@ -345,7 +350,7 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
 	if (m->session != 0 && m->session != current_session(h))
 		m->sse.last_id[0] = '\0'; /* the event ID belongs to an earlier session */
 	m->session = m->sessionless || m->kind == MESSAGE_INITIALIZE ? 0 : current_session(h);
-	is_post = m->kind != MESSAGE_SERVER_STREAM && m->check != SESSION_CHECK_DELETE &&
+	is_post = !is_server_stream(m) && m->check != SESSION_CHECK_DELETE &&
 	          !http_message_is_resumable(m);
 	m->phase = MESSAGE_IN_FLIGHT;
 	m->http_id = ++h->last_http_id;
@@ -380,10 +385,8 @@ static struct http_message *next_due_message(const struct mcp_http *h)
 
 	QUEUE_EACH (struct http_message, m, &h->messages, link) {
 		const bool is_due = m->phase == MESSAGE_QUEUED && m->due_ms <= h->now_ms;
-		const bool is_withheld =
-		    h->paused || (m->kind == MESSAGE_SERVER_STREAM && h->muted);
-		const bool opens_session =
-		    m->kind == MESSAGE_SERVER_STREAM && h->kind == MCP_HTTP_LEGACY_SSE;
+		const bool is_withheld = h->paused || (is_server_stream(m) && h->muted);
+		const bool opens_session = is_server_stream(m) && h->kind == MCP_HTTP_LEGACY_SSE;
 
 		if (is_due && !is_withheld && (!wait || opens_session))
 			return m;
@@ -442,7 +445,7 @@ struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h)
 		backlog.messages++;
 		backlog.awaited = backlog.awaited || http_message_is_awaited(m);
 		backlog.needs_tick = backlog.needs_tick || m->http_id == 0 || m->missed_events;
-		if (m->kind == MESSAGE_SERVER_STREAM && m->phase == MESSAGE_QUEUED && !h->muted)
+		if (is_server_stream(m) && m->phase == MESSAGE_QUEUED && !h->muted)
 			backlog.stream_due_ms = m->due_ms;
 	}
 	return backlog;
@@ -762,8 +765,7 @@ static void handle_interruption(struct mcp_http *h, struct http_message *m, cons
 static void cluster_retry(struct mcp_http *h, struct http_message *m)
 {
 	m->missed_events =
-	    m->missed_events ||
-	    (m->is_sse && (m->kind == MESSAGE_SERVER_STREAM || m->kind == MESSAGE_LISTEN));
+	    m->missed_events || (m->is_sse && (is_server_stream(m) || m->kind == MESSAGE_LISTEN));
 	if (m->status_code == 200 && h->now_ms - m->sent_ms >= CLUSTER_STREAM_STABLE_MS) {
 		m->failed_attempts = 0;
 		m->served_ms = h->now_ms;
@@ -810,7 +812,7 @@ static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 		/* The remaining events no longer exist, so the stream cannot be resumed. */
 		m->sse.last_id[0] = '\0';
 		m->maybe_started = m->journal_lost = true;
-	} else if (code != 429 && (code < 500 || m->kind != MESSAGE_SERVER_STREAM)) {
+	} else if (code != 429 && (code < 500 || !is_server_stream(m))) {
 		return false;
 	}
 	cluster_retry(h, m);
@@ -981,7 +983,7 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 static void finish_attempt(struct mcp_http *h, struct http_message *m, const char *failure,
                            bool sent)
 {
-	if (m->kind == MESSAGE_SERVER_STREAM)
+	if (is_server_stream(m))
 		handle_server_stream_end(h, m, failure);
 	else if (failure == NULL && m->is_sse && m->error_without_id != NULL &&
 	         !http_message_is_resumable(m))
@@ -1002,11 +1004,11 @@ static bool needs_check(const struct mcp_http *h, const struct http_message *m)
 
 	if (m->is_sse || !can_check_session(h, m))
 		return false;
-	if (m->kind == MESSAGE_SERVER_STREAM && (!h->had_server_stream || m->status_code == 409))
+	if (is_server_stream(m) && (!h->had_server_stream || m->status_code == 409))
 		return false;
 	if (!session_check_is_needed(m->status_code, buf_view(&m->response_body)))
 		return false;
-	root = m->kind == MESSAGE_SERVER_STREAM ? NULL : parse_body(h, buf_view(&m->response_body));
+	root = is_server_stream(m) ? NULL : parse_body(h, buf_view(&m->response_body));
 	expired = is_session_expired(h, m, json_opt_str(json_object_get(root, "error"), "message"));
 	return !expired;
 }
@@ -1084,7 +1086,7 @@ static void upstream_on_headers(struct mcp_http *h, struct http_message *m, cons
 	    url_resolve_same_origin(h->url, location, h->url);
 	if (m->status_code != 200)
 		return;
-	if (m->kind != MESSAGE_SERVER_STREAM)
+	if (!is_server_stream(m))
 		m->failed_attempts = 0;
 	m->redirects = 0;
 	m->auth_retried = false;
@@ -1103,8 +1105,7 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 	m->names_login = headers->names_login;
 	m->is_sse = m->status_code == 200 &&
 	            strncasecmp(headers->content_type, events, sizeof events - 1) == 0;
-	h->had_server_stream =
-	    h->had_server_stream || (m->kind == MESSAGE_SERVER_STREAM && m->is_sse);
+	h->had_server_stream = h->had_server_stream || (is_server_stream(m) && m->is_sse);
 	if (!h->cluster)
 		upstream_on_headers(h, m, headers->location);
 	if (h->handshake == HANDSHAKE_INHERITED && m->status_code / 100 == 2) {
@@ -1152,7 +1153,7 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
 		return;
 	if (h->cluster)
 		fail_message(h, m, "the node's response exceeds 64 MiB", false);
-	else if (m->kind == MESSAGE_SERVER_STREAM)
+	else if (is_server_stream(m))
 		mcp_http_fail(h, NULL, "upstream message exceeds 12 MiB");
 	else
 		fail_message(h, m, "upstream response exceeds 12 MiB", false);
@@ -1178,7 +1179,7 @@ size_t mcp_http_kept_bytes(const struct mcp_http *h)
 	size_t bytes = h->header_tools_bytes;
 
 	QUEUE_EACH (struct http_message, message, &h->messages, link) {
-		if (message->id == NULL && message->kind != MESSAGE_SERVER_STREAM)
+		if (message->id == NULL && !is_server_stream(message))
 			bytes += sizeof *message + message->text.len;
 	}
 	return bytes;
@@ -1194,7 +1195,7 @@ void mcp_http_shed(struct mcp_http *h, const char *reason)
 			if (left <= target || http_message_buffered(m) < at_least)
 				continue;
 			left -= http_message_buffered(m);
-			if (m->kind == MESSAGE_SERVER_STREAM)
+			if (is_server_stream(m))
 				mcp_http_fail(h, NULL, reason);
 			if (http_message_is_settled(m))
 				drop_message(h, m);
@@ -1234,7 +1235,7 @@ static void cluster_on_complete(struct mcp_http *h, struct http_message *m, bool
 		cluster_retry(h, m);
 	} else if (m->status_code / 100 == 2) {
 		handle_success_response(h, m);
-	} else if (m->kind == MESSAGE_SERVER_STREAM && m->status_code == 405) {
+	} else if (is_server_stream(m) && m->status_code == 405) {
 		drop_message(h, m); /* the server offers no GET stream */
 	} else if (!cluster_handle_status(h, m)) {
 		handle_error_response(h, m);
@@ -1273,20 +1274,10 @@ void mcp_http_tick(struct mcp_http *h, int64_t now_ms)
 {
 	h->now_ms = now_ms;
 	QUEUE_EACH (struct http_message, m, &h->messages, link) {
-		switch (m->phase) {
-		case MESSAGE_QUEUED:
-		case MESSAGE_IN_FLIGHT:
-			if (h->cluster)
-				cluster_tick(h, m);
-			break;
-		case MESSAGE_DONE:
-			if (now_ms - m->done_ms >= MCP_HTTP_LINGER_MS)
-				drop_message(h, m);
-			break;
-		case MESSAGE_HELD:      /* the session check has a timeout */
-		case MESSAGE_CANCELING: /* it ends with its HTTP request */
-			break;
-		}
+		if (h->cluster && !http_message_is_settled(m))
+			cluster_tick(h, m);
+		else if (m->phase == MESSAGE_DONE && now_ms - m->done_ms >= MCP_HTTP_LINGER_MS)
+			drop_message(h, m);
 	}
 	if (h->check != NULL && now_ms - h->check->created_ms >= SESSION_CHECK_TIMEOUT_MS)
 		advance_check(h, 0);

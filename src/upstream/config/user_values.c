@@ -512,27 +512,13 @@ static json_t *encode_name(const char *user)
 	return json_string(buf_text(&text));
 }
 
-/* Append a part's value for a user, whose stored secrets are {NAME: VALUE}. Returns false if it is
- * a file that cannot be used. */
-static bool append_part(struct upstream_config *config, struct part part, const char *user,
-                        const json_t *stored, json_t **secrets, struct buf *b)
+/* Return the value of any part but a file or a token. stored is {NAME: VALUE}, and has every secret
+ * that the upstream wants. */
+static const char *value_of_part(struct part part, const char *user, const json_t *stored)
 {
-	switch (part.kind) {
-	case PART_LITERAL:
-		buf_printf(b, "%s", part.text);
-		break;
-	case PART_NAME:
-		buf_printf(b, "%s", user);
-		break;
-	case PART_SECRET: /* user_values_compute() has checked that it exists */
-		buf_printf(b, "%s", json_string_value(json_object_get(stored, part.text)));
-		break;
-	case PART_FILE:
-		return append_user_file(config, part.text, user, secrets, b);
-	case PART_JWT: /* signed templates are not computed */
-		break;
-	}
-	return true;
+	if (part.kind == PART_SECRET)
+		return json_string_value(json_object_get(stored, part.text));
+	return part.kind == PART_NAME ? user : part.text;
 }
 
 /* Return the value of one variable or header as a new JSON string, or NULL. */
@@ -557,8 +543,14 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 		    user, name);
 		return NULL;
 	}
-	for (size_t i = 0; found && i < json_array_size(parts); i++)
-		found = append_part(config, part_at(parts, i), user, stored, secrets, &b);
+	for (size_t i = 0; found && i < json_array_size(parts); i++) {
+		const struct part part = part_at(parts, i);
+
+		if (part.kind == PART_FILE)
+			found = append_user_file(config, part.text, user, secrets, &b);
+		else
+			buf_printf(&b, "%s", value_of_part(part, user, stored));
+	}
 	if (path_io_history()->timeouts != timeouts)
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
 		               "cannot read the secret of user \"%s\": %s; retry later", user,

@@ -61,16 +61,7 @@ static bool is_writing(const struct instance *inst)
 
 void instance_overrides_changed(struct instance *inst)
 {
-	switch (inst->lists.storage) {
-	case OVERRIDES_SAVED:
-	case OVERRIDES_DUE:
-		inst->lists.storage = OVERRIDES_DUE;
-		break;
-	case OVERRIDES_WRITING:
-	case OVERRIDES_WRITING_AND_DUE:
-		inst->lists.storage = OVERRIDES_WRITING_AND_DUE;
-		break;
-	}
+	inst->lists.storage = is_writing(inst) ? OVERRIDES_WRITING_AND_DUE : OVERRIDES_DUE;
 }
 
 void instance_forget_overrides_write(struct instance *inst)
