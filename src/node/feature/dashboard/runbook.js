@@ -10,7 +10,6 @@ const RUNBOOKS = {
 	"RB-009": "RB-009-store-failover.md",
 	"RB-010": "RB-010-network-partition-recovery.md",
 	"RB-011": "RB-011-failing-upstream.md",
-	Sessions: "SESSION_FAILOVER.md",
 };
 
 /* Link to another runbook or an anchor. Links to files that are not embedded become plain text. */
