@@ -9,7 +9,7 @@ from deployment_company_report import RECOVERY_S, first_calls, median_ms
 from gateway_report import TOOLS, number, replace_block, table
 from matrix_report import paragraph
 
-NOT_MEASURED = "Not measured"
+PAGE = "doc/internals/gateway-performance.md"
 FAILOVERS = {"killed": ("kill", "kill"), "cut off": ("cut", "partition")}  # a fault and an event
 
 
@@ -17,12 +17,17 @@ def duration(ms):
     return f"{number(ms)} ms" if ms < 1000 else f"{ms / 1000:.1f} s"
 
 
-def added_row(team, tool):
-    median, p99 = (
-        duration(team_report.added(team["rounds"], tool, share)) for share in (0.5, 0.99)
+def latency_lines(team):
+    """Only the team's run compares the gateway with a direct connection."""
+    medians, tails = (
+        [duration(team_report.added(team["rounds"], tool, share)) for tool in TOOLS]
+        for share in (0.5, 0.99)
     )
-    title = f"Latency added to a {TOOLS[tool]} call, median / 99th percentile"
-    return [title, f"{median} / {p99}", NOT_MEASURED]
+    costs = " and ".join(f"**{ms} to a {name} call**" for ms, name in zip(medians, TOOLS.values()))
+    return paragraph(
+        f"For a team, erlmcp adds {costs} at the median, and {' and '.join(tails)} at the 99th "
+        "percentile."
+    )
 
 
 def failover_row(team, company, failover):
@@ -62,7 +67,6 @@ def table_lines(team, company):
             duration(team_ms),
             duration(company["usual_ms"]),
         ],
-        *(added_row(team, tool) for tool in TOOLS),
         *(failover_row(team, company, failover) for failover in FAILOVERS),
         *([title, cell, company_cells[title]] for title, cell in team_cells.items()),
     ]
@@ -89,11 +93,28 @@ def condition_lines(team, company):
     )
 
 
+def missed_lines(team, company):
+    sizes = {
+        "team": (team_report.missed_targets(team), "the-recommended-deployment"),
+        "company": (company_report.failures(company), "a-company"),
+    }
+    links = [
+        f"[{len(missed)} for the {name}]({PAGE}#{anchor})"
+        for name, (missed, anchor) in sizes.items()
+        if missed
+    ]
+    if not links:
+        return []
+    return ["The run missed some of our targets:", " and\n".join(links) + ".", ""]
+
+
 def markdown(team, company):
-    missed = [f"Team. {text}" for text in team_report.missed_targets(team)]
-    missed += [f"Company. {text}" for text in company_report.failures(company)]
-    lines = table_lines(team, company) + condition_lines(team, company)
-    return "\n".join(lines + team_report.missed_lines(missed))
+    return "\n".join(
+        latency_lines(team)
+        + table_lines(team, company)
+        + condition_lines(team, company)
+        + missed_lines(team, company)
+    )
 
 
 def publish(team, company, readme):

@@ -368,13 +368,13 @@ def publish_reports(monkeypatch, pages, *results):
 
 
 def test_readme(monkeypatch, pages):
-    """publishing both sizes writes one table, the conditions and each missed target"""
+    """publishing both sizes writes one table, the conditions and a link to the missed targets"""
     page, readme = pages
     company = company_result() | {"tls": False, "load_average": 0.4}
     assert publish_reports(monkeypatch, pages, company, team_result()) == 1
     text = block(readme, "figures")
     assert "| Median call to a tool that takes 150 ms | 152 ms | 150 ms |" in text
-    assert "mutating call, median / 99th percentile | 1 ms / 9 ms | Not measured |" in text
+    assert "**1 ms to a mutating call** at the median, and 9 ms and 9 ms at the 99th" in text
     assert "first 10 s after the leader is killed | 450 ms | 150 ms |" in text
     assert "first 10 s after the leader is cut off | 450 ms | 450 ms |" in text
     assert "| 9.0 s | 450 ms |" in text
@@ -383,9 +383,11 @@ def test_readme(monkeypatch, pages):
     assert "load averages of 0.2 and 0.4." in text
     assert "the company only to the upstreams" in text
     assert "ran twice: 0." in text
-    assert "- Team. Under twice the load that it can handle, it kept 50% of its throughput" in text
-    assert "- Company. Leader cut off: the median in the first 10 s was 3.0 times" in text
-    assert "- Company. CPU time of a list: 2.1 times the team's (at most 2)" in text
+    assert "for the team](doc/internals/gateway-performance.md#the-recommended-deployment)" in text
+    assert "[2 for the company](doc/internals/gateway-performance.md#a-company)" in text
+    assert "it kept 50% of its throughput" in block(page, "deployment")
+    assert "the median in the first 10 s was 3.0 times" in block(page, "company")
+    assert "CPU time of a list: 2.1 times the team's (at most 2)" in block(page, "company")
     assert "### Added latency" in block(page, "deployment")
     assert "| Leader cut off | 60 | 0 | 0 | 1 | 0 | 0 | 450 | 150 | 450 |" in block(page, "company")
 
