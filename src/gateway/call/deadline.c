@@ -14,8 +14,8 @@
  *             nobody fetches is pushed to its session.
  *   none      Its provider or its owner works on it and enforces the timeout, or it is done.
  *
- * Two more timers run beside that wait. A running call renews its journal, so that this does not
- * expire, and a call stops waiting for a late outcome (late_outcome.h) after its longest duration.
+ * Two more timers run beside that wait. A running call that has a journal renews it, and a call
+ * stops waiting for a late outcome (late_outcome.h) after its longest duration.
  *
  * Invariant: a call only waits without a limit while some node or provider is responsible for
  * ending it. A pause of this process counts as one slow tick. A fenced node counts no time, but at

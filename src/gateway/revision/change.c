@@ -1037,7 +1037,8 @@ static bool check_interruption(struct change *change)
 	return true;
 }
 
-/* Called on every tick. */
+/* Called on every tick. The store calls back at once only while the gateway closes, which
+ * check_interruption() rules out, so this frees no change that the caller has yet to visit. */
 static void advance(struct change *change)
 {
 	switch (change->phase) {
@@ -1110,7 +1111,7 @@ void revision_change_start(struct gateway *gw, const struct revision_change *req
 	if (request->invalid != NULL) {
 		(void)snprintf(change->error, sizeof change->error, "invalid input: %s",
 		               request->invalid);
-		end_change(change, CHANGE_REJECTED); /* the next tick reports that */
+		end_change(change, CHANGE_REJECTED); /* reported by the next tick */
 	}
 	buf_init(&change->report, REPORT_MAX);
 	buf_init(&change->missed, REPORT_MAX);
