@@ -402,7 +402,7 @@ def test_name_of_key_holder():
         for name in ("admin", "listed"):
             team.create_key(lab.nodes[0], name)
         entra = {"email_verified": None, "groups": None, "hasgroups": True, "roles": ["sre"]}
-        assert_rejected(*attempt(lab, "admin", **entra), "holder of an API key")
+        assert_rejected(*attempt(lab, "admin", **entra), "belongs to an API key")
         assert signed_in(attempt(lab, "listed", **entra)[0]) and signed_in(
             attempt(lab, "newcomer", **entra)[0]
         )
