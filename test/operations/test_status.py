@@ -1,5 +1,6 @@
 """Accuracy of operator diagnostics, including during incidents."""
 
+import json
 import os
 import re
 import shutil
@@ -346,6 +347,17 @@ def test_partial_partition(lab):
     wait_until(
         lambda: bridge.run("erlmcp-admin", "may-stop").returncode == 0, 60, f"{bridge} may stop"
     )
+
+
+def test_doctor_fails_a_check_without_a_process(lab):
+    """With too few descriptors for a pipe to each check, the last checks cannot start."""
+    lab.start()
+    done = lab.nodes[0].shell(
+        "prlimit", "--nofile=16", lab.program("erlmcp-admin"), "doctor", "--json"
+    )
+    peers = [each for each in json.loads(done.stdout)["findings"] if each["check"] == "peers"]
+    assert [each["level"] for each in peers] == ["failure", "failure"], done.stdout
+    assert "process died or could not start" in peers[0]["text"]
 
 
 def test_doctor_without_dns(lab):

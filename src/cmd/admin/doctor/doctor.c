@@ -1,8 +1,8 @@
 /* Runs the checks of `erlmcp-admin doctor` and prints their findings.
  *
  * The checks run concurrently, each in its own process, so that delays from an unreachable DNS
- * server, a stalled disk or dropped packets do not add up. A check that times out is reported as a
- * failure. */
+ * server, a stalled disk or dropped packets do not add up. A check that times out or loses its
+ * process is reported as a failure. */
 #include "cmd/admin/doctor/doctor.h"
 
 #include <errno.h>
@@ -86,6 +86,10 @@ static const struct check {
 };
 
 enum { N_CHECKS = sizeof checks / sizeof checks[0] };
+
+static const struct doctor_timeout_finding process_lost = {
+    "not checked: the check's process died or could not start",
+    "check the limits on memory, processes and open files, and the kernel log (dmesg)"};
 
 /* Checks that would find false faults if these settings differ from the running node's. */
 static const struct {
@@ -366,6 +370,7 @@ static void parse_task_output(struct doctor *d, struct task *t, const struct for
 		t->parsed_len += (size_t)(end - line) + 1;
 		if (json_object_get(j, "here") != NULL) {
 			d->reachable_voters += json_get_bool(j, "here");
+			t->finished = true;
 			json_decref(j);
 			continue;
 		}
@@ -373,16 +378,16 @@ static void parse_task_output(struct doctor *d, struct task *t, const struct for
 			t->found_ms = clock_ms(CLOCK_MONOTONIC);
 		(void)json_array_append_new(t->findings, j);
 	}
-	t->finished = a->fd < 0;
 }
 
-/* Record a failure for a check that did not finish in time. */
-static void report_timeout(struct doctor *d, struct task *t)
+/* Record a failure for a check whose last line, the one with "here", has not arrived. */
+static void report_unfinished(struct doctor *d, struct task *t,
+                              const struct doctor_timeout_finding *finding)
 {
 	d->check = t->check->name;
 	d->findings = t->findings;
-	doctor_report(d, DOCTOR_FAILURE, t->check->on_timeout.remedy, "%s%s%s", t->target_node,
-	              t->target_node[0] == '\0' ? "" : ": ", t->check->on_timeout.text);
+	doctor_report(d, DOCTOR_FAILURE, finding->remedy, "%s%s%s", t->target_node,
+	              t->target_node[0] == '\0' ? "" : ": ", finding->text);
 	d->findings = NULL;
 	t->finished = true;
 }
@@ -422,13 +427,16 @@ static void run_tasks(struct doctor *d, struct task *tasks, size_t n, int64_t de
 
 		fork_task_wait(children, n,
 		               (int)(left_ms < REORDER_WAIT_MS ? left_ms : REORDER_WAIT_MS));
-		for (size_t i = 0; i < n; i++)
+		for (size_t i = 0; i < n; i++) {
 			parse_task_output(d, &tasks[i], &children[i]);
+			if (children[i].fd < 0 && !tasks[i].finished)
+				report_unfinished(d, &tasks[i], &process_lost);
+		}
 		flush_findings(d, tasks, n);
 	}
 	for (size_t i = 0; i < n; i++) {
 		if (!tasks[i].finished)
-			report_timeout(d, &tasks[i]);
+			report_unfinished(d, &tasks[i], &tasks[i].check->on_timeout);
 		fork_task_close(&children[i]);
 	}
 	flush_findings(d, tasks, n);

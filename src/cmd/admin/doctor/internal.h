@@ -39,7 +39,7 @@ void doctor_report(struct doctor *d, int level, const char *remedy, const char *
  * borrowed from d. */
 const char *doctor_find_rejected_peer(const struct doctor *d, const char *reason);
 
-/* The finding and suggested fix that are reported when a check times out. */
+/* The finding and suggested fix that are reported when a check does not finish. */
 struct doctor_timeout_finding {
 	const char *text;
 	const char *remedy;
