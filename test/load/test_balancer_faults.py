@@ -1,7 +1,7 @@
 """Each supplied load balancer configuration under steady traffic, while each node fails in turn.
 
 Calls start every 50 ms and take up to a second, so each fault meets calls before, during and after
-their dispatch. With -s, the cases print the results that doc/guides/load-balancers.md reports.
+their dispatch. With -s, the cases print their results.
 """
 
 import contextlib
