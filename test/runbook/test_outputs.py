@@ -44,7 +44,7 @@ def mismatch_after(name, *replacements):
             "RB-008.minority-status",
             [
                 (
-                    "lease of leader erlmcp@erlmcp in term 2 expired 6.1 s ago",
+                    "lease of leader erlmcp@erlmcp in term 2 expired 5.7 s ago",
                     "this node is no longer the leader of term 7",
                 )
             ],
