@@ -31,7 +31,7 @@ from recovery import files_of
 from sign_in_cluster import SignInCluster
 from store import State
 
-CURRENT, NEXT = 3, 4  # the newest state version of each release
+PREVIOUS, CURRENT, NEXT = 3, 4, 5  # the newest state version of each release
 HOLD = "ERLMCP_STATE_VERSION_MAX"
 RELEASES = {CURRENT: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
 
@@ -310,7 +310,7 @@ def test_upgrade_keeps_accounts():
         3, notes={"url": notes.url}, tracker=tracker
     ) as lab:
         for node in lab.nodes:
-            node.release, node.settings[HOLD] = release, str(CURRENT)
+            node.release, node.settings[HOLD] = release, str(PREVIOUS)
         lab.serve()
         accounts, statuses = [], {}
         for node, program in [
