@@ -92,8 +92,6 @@ EVENTS = {
 def use_previous_release(lab):
     for node in lab.nodes:
         node.release = previous_release()
-        # 0.7.0 parses the file for each connection, so the sessions would take minutes to open.
-        node.settings["SSL_CERT_FILE"] = lab.issuer.ca_file
 
 
 async def settle(sessions, notifications=0):

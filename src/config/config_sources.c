@@ -7,7 +7,6 @@
 
 #include "config/config_internal.h"
 #include "config/options.h"
-#include "config/removed.h"
 #include "erlang/eval/eval.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
@@ -125,8 +124,7 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 	append_value(term_element(pair, 1), &text);
 	k = kernel ? find_kernel_key(name) : config_find_key(name, strlen(name));
 	if (k < 0) {
-		if (kernel || !config_report_removed(s->c, name, location))
-			report_unknown_setting(s, app, name, kernel);
+		report_unknown_setting(s, app, name, kernel);
 	} else if (buf_status(&text) == ST_OK && buf_text(&text) != NULL) {
 		config_set(s->c, (size_t)k, SOURCE_SYS_CONFIG, location, buf_text(&text));
 	} else {
@@ -255,9 +253,7 @@ static void report_unknown_variable(struct config *c, const char *entry)
 	name[equals - entry] = '\0';
 	if (config_find_env(name) >= 0 || is_reserved_variable(name))
 		return;
-	if (equals[1] == '\0' && config_is_removed(name))
-		return;
-	if (config_report_removed(c, name, "environment"))
+	if (equals[1] == '\0')
 		return;
 	suggestion = config_nearest_env(name);
 	config_report(c, config_unknown_severity(name + strlen("ERLMCP_")),
@@ -343,8 +339,7 @@ bool config_requires_http(const struct config *c)
 
 bool config_option_is_known(const char *name)
 {
-	return find_option(name, strlen(name)) >= 0 || strcmp(name, "state") == 0 ||
-	       config_is_removed(name);
+	return find_option(name, strlen(name)) >= 0 || strcmp(name, "state") == 0;
 }
 
 bool config_nearest_option(const char *name, char *ret, size_t cap)
@@ -365,8 +360,6 @@ static void report_unknown_option(struct config *c, const char *word)
 {
 	char spelling[64];
 
-	if (config_report_removed(c, word, "command line"))
-		return;
 	if (strcmp(word, "nodes") == 0) {
 		config_report(c, DIAGNOSTIC_ERROR,
 		              "option --nodes must follow `erlmcp serve`; to form a permanent "

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "config/config_internal.h"
-#include "config/removed.h"
 #include "config/vmargs.h"
 #include "lib/base/arena.h"
 #include "lib/base/spelling.h"
@@ -116,15 +115,6 @@ static void PRINTF(4, 5)
 	              word_at(r, pos)->column, text);
 }
 
-static bool report_removed(struct reader *r, size_t pos)
-{
-	const struct vmargs_word *word = word_at(r, pos);
-	char where[CONFIG_LOCATION_MAX];
-
-	config_snprintf(where, sizeof where, "%s:%u:%u", r->path, word->line, word->column);
-	return config_report_removed(r->c, word->text, where);
-}
-
 static void set_key(struct reader *r, int k, size_t pos, const char *text)
 {
 	char where[CONFIG_LOCATION_MAX];
@@ -216,8 +206,6 @@ static void handle_env(struct reader *r, size_t pos, size_t end)
 		return;
 	}
 	name = word_at(r, pos + 1)->text;
-	if (report_removed(r, pos + 1))
-		return;
 	k = config_find_env(name);
 	if (k < 0) {
 		report_at(r, DIAGNOSTIC_NOTE, pos, "-env %s is ignored", name);
@@ -261,8 +249,6 @@ static void handle_erlmcp_param(struct reader *r, size_t pos)
 		set_key(r, k, pos + 1, word_at(r, pos + 1)->text);
 		return;
 	}
-	if (report_removed(r, pos))
-		return;
 	suggestion = config_nearest_key(name);
 	report_at(r, config_unknown_severity(name), pos, "-erlmcp %s is unknown%s%s%s", name,
 	          suggestion == NULL ? "; `erlmcp config --help` lists all keys"

@@ -14,7 +14,7 @@ struct node_config;
  * is none. Accepts the short forms --config and --port. */
 const struct config_key *config_option_key(const char *option);
 
-/* Return whether --name is a configuration option, or was one in an earlier version. */
+/* Return whether --name is a configuration option. */
 bool config_option_is_known(const char *name);
 
 /* Store the configuration option that the misspelled --name probably means in ret, without its

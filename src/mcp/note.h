@@ -14,11 +14,9 @@
 /* The member of structuredContent that holds a note, as a string. */
 #define NOTE_MEMBER "erlmcpNote"
 
-/* A member that the gateway adds to the stored capabilities of a session, if it fits. It records
- * that the client's lists declare NOTE_MEMBER. Upstreams do not receive it.
- *
- * Its value is NOTE_CAPABILITY_ALL. A session that an earlier release created can have true
- * instead, which leaves out the lists of cluster-wide upstreams. */
+/* A member that the gateway adds to the stored capabilities of a session, if it fits. In a rolling
+ * upgrade, a node of 0.10.0 puts notes into structuredContent only for sessions that have it.
+ * Upstreams do not receive it. */
 #define NOTE_CAPABILITY     "erlmcp/notes"
 #define NOTE_CAPABILITY_ALL "all"
 

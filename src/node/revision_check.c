@@ -22,8 +22,6 @@ enum { REQUEST_TIMEOUT_MS = 15000 };
 
 /* --- Fetching the revision: each function returns NULL, or the cause of its failure ----------- */
 
-static const char release_too_old[] = "the node's release is too old to upgrade from";
-
 static const char *fetch_export(const char *data_dir, struct buf *ret)
 {
 	const struct control_request request = {data_dir, "export-revision", NULL, 0,
@@ -32,9 +30,6 @@ static const char *fetch_export(const char *data_dir, struct buf *ret)
 
 	if (control_call(&request, &result) != ST_OK)
 		return "the node is not running, or runs as another user";
-	if (buf_text(&result.err) != NULL &&
-	    strstr(buf_text(&result.err), "does not support this command") != NULL)
-		return release_too_old;
 	if (result.exit_code != 0)
 		return "the node cannot export it";
 	buf_bytes(ret, result.out.base, result.out.len);
@@ -116,9 +111,7 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 
 	if (state_version_is_too_old(state_version))
 		report_too_old(list, "the cluster's state version is too old for this release");
-	if (cause == release_too_old) {
-		report_too_old(list, cause);
-	} else if (cause != NULL) {
+	if (cause != NULL) {
 		(void)snprintf(text, sizeof text, "cannot check the revision in force: %s", cause);
 		config_problems_add(&problems, PROBLEM_WARNING, 0, text);
 	} else if (number > 0) {

@@ -25,7 +25,6 @@ printf %s {server} >/srv/lab/server.py
 install -m 666 /dev/null /srv/lab/effects.txt
 rm -f /var/lib/man-db/auto-update
 """
-WRITES_DROP_IN = "/etc/systemd/system/erlmcp.service.d/override.conf"
 
 
 class BusyDeployment(Deployment):
@@ -33,12 +32,6 @@ class BusyDeployment(Deployment):
         server = shlex.quote(server_source("busy_server.py"))
         for number in numbers:
             self.hosts.ssh(number, PREPARE_HOST.format(server=server))
-
-    def permit_writes_with_previous_release(self):
-        """Add the drop-in that the documentation of 0.9.0 requires for a `write` grant."""
-        self.on_all(
-            f"printf '[Service]\\nReadWritePaths=/srv/lab\\n' | install -D -m 644 /dev/stdin {WRITES_DROP_IN}"
-        )
 
     def reinstall(self, *numbers):
         self.hosts.wipe(*numbers)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from busy_deployment import WRITES_DROP_IN, BusyDeployment
+from busy_deployment import BusyDeployment
 from debian_package import package, previous_package
-from host import OLD_FORMATS, previous_tree
+from host import previous_tree
 from playbook import ANSIBLE, changes, skip_reason
 from systemd_hosts import SystemdHosts, name
 
@@ -27,13 +27,9 @@ class Lifecycle(BusyDeployment):
         with self.under_load():
             self.play()
         assert set(self.on_all(running)).isdisjoint(before)
-        self.on_all(f"rm {WRITES_DROP_IN}\nsystemctl daemon-reload")
 
         downgrade = "-e", f"erlmcp_package={old_package}"
         assert changes(self.play(*downgrade, fails="erlmcp_allow_downgrade=true")) == 0
-        self.playbook = previous_tree(version=OLD_FORMATS) / "deploy/ansible/site.yml"
-        assert changes(self.play(*downgrade, fails="NEEDS_PLAYBOOK")) == 0
-        self.playbook = ANSIBLE / "site.yml"
 
     def replace_host(self):
         """Follows the guide: direct clients away from the host's HAProxy, and stop its node."""
@@ -85,7 +81,6 @@ def test_lifecycle(tmp_path):
     with SystemdHosts(3) as hosts:
         cluster = Lifecycle(hosts, old)
         cluster.playbook = previous_tree() / "deploy/ansible/site.yml"
-        cluster.permit_writes_with_previous_release()
         cluster.bootstrap()
         cluster.upgrade(new)
         cluster.mistype_setting()

@@ -409,8 +409,7 @@ def test_upgrade_by_hand(hosts, tmp_path):
     site = Operator(hosts, previous_package(tmp_path / "old"))
     current_programs = site.programs
     site.programs = previous_tree(installable=True) / "build/src/cmd"
-    site.permit_writes_with_previous_release()
     site.deploy()
     site.programs = current_programs
-    assert "the node is stopped" in site.upgrade(package(tmp_path / "new"))
+    assert "the node is stopped" not in site.upgrade(package(tmp_path / "new"))
     site.on_all("test -d /var/cache/erlmcp/homes -a ! -e /var/lib/erlmcp/homes")

@@ -306,25 +306,6 @@ def problems_of(lab, **settings):
     ]
 
 
-def test_removed_settings():
-    """validate and the log name a removed setting, which does not prevent the start"""
-    with Gateway() as lab:
-        problems = "\n".join(
-            problems_of(
-                lab,
-                ERLMCP_MCP_ADMIN_TOOLS="true",
-                ERLMCP_VM_ARGS=write(lab, "vm.args", "-erlmcp mcp_hosts a\n"),
-                ERLMCP_SYS_CONFIG=write(lab, "sys.config", '[{erlmcp, [{mcp_skills, "/a"}]}].'),
-            )
-        )
-        assert re.search("ERLMCP_MCP_ADMIN_TOOLS .* is ignored", problems)
-        assert re.search("mcp_skills .* is ignored", problems)
-        assert re.search("mcp_hosts .* rename it to mcp_allowed_hosts", problems)
-        lab.settings["ERLMCP_MCP_ADMIN_TOOLS"] = "true"
-        lab.serve()
-        wait_until(lambda: lab.log.grep("ERLMCP_MCP_ADMIN_TOOLS .* is ignored"), 30, "the warning")
-
-
 def test_allowed_hosts_without_authentication():
     with Gateway() as lab:
         assert (

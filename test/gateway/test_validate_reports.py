@@ -157,12 +157,10 @@ def test_entries(name):
 
 
 def test_settings():
-    """removed settings are reported, and so are literal values in a cluster without a secrets key"""
+    """literal values are reported in a cluster without a secrets key"""
     with Gateway(3) as lab, SignInCluster(
         3, provider=False, server=per_user(TOKEN="hush-hush")
     ) as encrypted:
-        check_reported(lab, "remove it", ERLMCP_CLIENT_PORT="9200")
-        check_reported(lab, "remove it", ERLMCP_CLIENT_INTERFACE="127.0.0.1")
         rewrite(lab, server=per_user(TOKEN="hush-hush"), other=per_user(TOKEN="hush-hush"))
         check_reported(lab, "use ${VARIABLES} or set secrets_key_file")
         rewrite(lab, server=per_user(TOKEN="${TOKEN}"))

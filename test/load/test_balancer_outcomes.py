@@ -17,7 +17,7 @@ import outcomes
 import team
 from balancer import copy
 from gateway import apply_edit
-from host import OLD_FORMATS, previous_release, previous_tree
+from host import OLD_FORMATS, previous_tree
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
 from outcomes import Reply
@@ -132,19 +132,12 @@ def allow(lab, *tools):
 
 
 @pytest.fixture(scope="module")
-def lab(request):
-    release = (
-        previous_release(version=OLD_FORMATS)
-        if getattr(request, "param", None) == "previous"
-        else "erlmcp"
-    )
+def lab():
     with TaggedCluster(up=stdio("session", prefix="")) as lab, lab.on_bridge():
         lab.settings.update(
             ERLMCP_PRINCIPAL_CALLS_MAX=str(CALLS_MAX),
             ERLMCP_MCP_RULES_FILE=allow(lab, "*"),
         )
-        for node in lab.nodes:
-            node.release = release
         yield lab.ready()
 
 
@@ -336,11 +329,3 @@ def test_bridge_behind_previous_configuration(lab, change):
         with change(caller):
             relay.lose_entry()
             outcomes.check(Reply(call.result(WAIT_TIMEOUT_S)), runs=1)
-
-
-@pytest.mark.old_formats
-@pytest.mark.parametrize("lab", ["previous"], indirect=True)
-def test_bridge_with_previous_release(lab):
-    """the same holds for the bridge if the nodes ignore its marks"""
-    for change in CHANGES:
-        check_bridge(lab, change)

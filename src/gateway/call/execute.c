@@ -21,7 +21,6 @@
 #include "gateway/placement/policy.h"
 #include "gateway/telemetry/telemetry.h"
 #include "lib/base/json_text.h"
-#include "mcp/note.h"
 #include "upstream/catalog.h"
 
 /* Per call and node. The instance stays if another call restarts it before it has been moved, so a
@@ -161,20 +160,6 @@ static const struct call_ops call_ops = {.complete = on_result,
                                          .reroute = on_reroute,
                                          .presence = get_presence};
 
-/* Nothing shows when a sessionless client listed the tools, and SDKs keep their validators. */
-static bool may_have_old_schemas(const struct gateway_call *call)
-{
-	const bool is_cluster_wide = gateway_call_is_cluster_wide(call);
-	const json_t *mark =
-	    json_object_get(call_context_capabilities(call->request, false), NOTE_CAPABILITY);
-
-	if (call->client.sessionless)
-		return is_cluster_wide;
-	if (json_is_str(mark, NOTE_CAPABILITY_ALL))
-		return false;
-	return is_cluster_wide || !json_is_true(mark);
-}
-
 static void start_provider(struct gateway_call *call)
 {
 	struct provider *provider = call->invocation.entry->provider;
@@ -217,7 +202,6 @@ void gateway_call_dispatch(struct gateway_call *call)
 	    .context = call_context_get(call->request),
 	    .client_capabilities =
 	        call_context_capabilities(call->request, call->client.sessionless),
-	    .may_have_old_schemas = may_have_old_schemas(call),
 	    .ops = &call_ops};
 	if (!call->client.sessionless)
 		memcpy(&call->invocation.session, call->session.id.bytes,

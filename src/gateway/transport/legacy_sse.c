@@ -10,7 +10,8 @@
  * They are checked against the access rules whenever the event is delivered. A label is a u8 enum
  * access_label, a u8 enum catalog_kind, and the NUL-terminated upstream and name, each empty if
  * there is none. The labels of one event are all of the same type. A label can hold a URI, so
- * labels are sealed with their message, though 0.6.0 puts them before the sealed part. */
+ * labels are sealed with their message, though a stored event can have them before the sealed part.
+ */
 #include "gateway/transport/legacy_sse.h"
 
 #include <stdio.h>

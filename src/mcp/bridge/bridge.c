@@ -689,35 +689,6 @@ static void complete_request(struct bridge *b, struct request *r, const json_t *
 	request_free(r);
 }
 
-/* Return a new reference to the text of a JSON-RPC error or a tool error, or NULL. */
-static json_t *find_error_text(const struct rpc_message *response)
-{
-	enum { LEVELS = 3 }; /* down to result.content[].text */
-	json_auto_t *is_error = payload_member(response->result, "isError");
-	json_auto_t *result = NULL;
-
-	if (!json_is_true(is_error))
-		return payload_member(response->error, "message");
-	result = payload_expand(response->result, LEVELS);
-	return payload_member(json_array_get(json_object_get(result, "content"), 0), "text");
-}
-
-/* Complete a mutating call that was resent. A node that ignores Erlmcp-Attempt can reject it with
- * status 200, as for an unknown tool. Unlike an upstream's errors, a node's quote a request ID. */
-static void complete_resent_call(struct bridge *b, struct request *r,
-                                 const struct rpc_message *response, struct bytes_view text)
-{
-	json_auto_t *error = find_error_text(response);
-	const char *reason = json_string_value(error);
-	const bool is_from_node = reason != NULL && strstr(reason, " (request ID: ") != NULL;
-
-	if (is_from_node && !effect_is_admitted(reason))
-		send_outcome_unknown(b, r, reason);
-	else
-		send_to_client(b, text);
-	request_free(r);
-}
-
 static void handle_server_message(struct bridge *b, const struct mcp_http_action *a)
 {
 	struct request *r = find_by_handle(b, a->message.origin_id);
@@ -733,8 +704,6 @@ static void handle_server_message(struct bridge *b, const struct mcp_http_action
 			handle_failure(
 			    b, &(struct mcp_http_action){.request_id = a->message.origin_id,
 			                                 .reason = "invalid JSON-RPC response"});
-	} else if (a->is_response && r != NULL && r->mutating && a->answers_resend) {
-		complete_resent_call(b, r, &message, a->message.text);
 	} else if (a->is_response && r != NULL) {
 		complete_request(b, r, message.result, a->message.text);
 	} else if (message.kind != RPC_RESPONSE && !check_duplicate_ack(r, &message)) {

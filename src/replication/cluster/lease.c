@@ -30,7 +30,7 @@ static void record_promise(struct cluster *c, struct member *m,
 static void record_leader_lease(struct cluster *c, const struct member *m,
                                 const struct wire_heartbeat *heartbeat)
 {
-	/* No promise lasts longer, but a sole voter of 0.8.0 sends an endless lease. */
+	/* No promise lasts longer, whatever the leader claims. */
 	const int64_t left_us =
 	    MIN(heartbeat->lease_left_us, (int64_t)c->identity.promise_max_ms * 1000);
 	int64_t end = heartbeat->echo_us + subtract_drift(left_us);

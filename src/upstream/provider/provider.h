@@ -120,8 +120,6 @@ struct call {
 	/* The capabilities that this call's client declared; borrowed. In a session, they are known
 	 * only to upstreams. */
 	json_t *client_capabilities;
-	/* The client's list may not declare the note; see NOTE_CAPABILITY in mcp/note.h. */
-	bool may_have_old_schemas;
 	/* The span of this attempt, to be passed on with context.tracestate. Empty if tracing is
 	 * off. */
 	char traceparent[TRACEPARENT_SIZE];

@@ -10,8 +10,4 @@ extern const struct cli_command revision_commands[];
 /* Sent in place of the empty text that polls a change, to cancel it unless its commit has begun. */
 #define REVISION_REQUEST_CANCEL "cancel"
 
-/* The version of the requests that a node understands. The erlmcp-admin of 0.9.0 checks it before
- * it sends a base revision or a message. */
-enum { REVISION_REQUEST_VERSION = 2 };
-
 #endif

@@ -354,7 +354,7 @@ static void handle_request(int64_t id, struct bytes_view request, const struct a
 		return;
 	}
 	if (request.len == 0 || cancels)
-		json_write(ret, json_pack("{s:i}", "version", REVISION_REQUEST_VERSION));
+		json_write(ret, json_object());
 	else
 		json_write(ret, start_job(id, request, caller));
 }

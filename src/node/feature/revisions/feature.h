@@ -6,7 +6,7 @@
  *
  * A request is a JSON object with "action" and, optionally, "servers", "rules", "target", "force",
  * "dry_run", "if_revision", "if_fingerprint", "message", "operator" and "invalid", the reason why
- * the command could not parse a file. The response is {"version": N} for an unknown ID, {"pending":
+ * the command could not parse a file. The response is {} for an unknown ID, {"pending":
  * true, "progress": TEXT}, or the members of a struct revision_change_result with "unchecked" or
  * "history". gateway/revision/inspect.h describes `show` and `diff`. */
 #ifndef NODE_FEATURE_REVISIONS_FEATURE_H

@@ -127,8 +127,6 @@ TEST(only_a_call_that_cannot_have_run_is_denied)
 		const char *want; /* NULL for the body itself */
 	} cases[] = {
 	    {false, 200, RPC_ERROR(NODE_TEXT("Unknown tool")), NULL},
-	    {true, 200, RPC_ERROR(NODE_TEXT("Unknown tool")), "\"Outcome unknown: Unknown tool"},
-	    {true, 200, TOOL_ERROR(NODE_TEXT("not executed")), "\"Outcome unknown: a node"},
 	    {true, 200, TOOL_ERROR(NODE_TEXT("Outcome unknown: why")), NULL},
 	    {true, 200, TOOL_ERROR("\"the upstream's\""), NULL},
 	    {true, 200, RPC_ERROR("\"the upstream's\""), NULL},

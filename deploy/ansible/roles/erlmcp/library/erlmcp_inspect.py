@@ -22,8 +22,8 @@ from ansible.module_utils.erlmcp_host import (
 )
 
 COOKIES = ("ERLANG_COOKIE", "ERLMCP_PREVIOUS_COOKIE")
-# The first lines of the erlmcp.env that this playbook and that of 0.6.0 write.
-HEADERS = ("# Written by erlmcp's Ansible playbook", "# Managed by Ansible")
+# The start of the erlmcp.env that this playbook writes.
+HEADER = "# Written by erlmcp's Ansible playbook"
 SOLE_VOTER_WAIT_SECONDS = 10
 SERVICE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -77,7 +77,7 @@ def read_named_file(settings, name):
 
 def find_manual_settings(text, settings):
     """`erlmcp init` hides its own directory from the servers, which matters only on the same host."""
-    if text.startswith(HEADERS):
+    if text.startswith(HEADER):
         return []
     is_hiding = Path(settings.get("CREDENTIALS_DIRECTORY", "")).exists()
     return sorted(name for name in settings if name != "CREDENTIALS_DIRECTORY" or is_hiding)

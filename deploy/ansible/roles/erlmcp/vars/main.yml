@@ -47,19 +47,9 @@ erlmcp_node_settings: >-
 erlmcp_join_settings:
   ERLMCP_SEED_NODES: "{{ erlmcp_plan.names.values() | join(',') }}"
   ERLMCP_JOIN: "{{ 'no' if erlmcp_forming | default(false) else 'voter' }}"
-  # The playbook of 0.6.0 cannot tell that its files are outdated, but stops at an unknown variable.
-  NEEDS_PLAYBOOK_0_7_0_OR_LATER: true
 
-# Before 0.10.0, as after a downgrade, the unit lacks what the servers need.
 erlmcp_drop_in: |
   {{ lookup('file', role_path ~ '/../../../systemd/erlmcp-mcp-servers.conf') }}
-  {% if erlmcp_plan.package.version is version('0.10', '<') %}
-  MemoryDenyWriteExecute=no
-  SystemCallFilter=capset
-  CacheDirectory=erlmcp
-  CacheDirectoryMode=0750
-  OOMScoreAdjust=0
-  {% endif %}
 
 # Covers everything that needs a restart. A host stores it once its node is ready, so the next run
 # continues an interrupted one.
