@@ -61,9 +61,9 @@ void error_set_detail(struct error *error, const char *fmt, ...)
 
 void error_copy(struct error *error, const struct error *source)
 {
-	const struct error copy = {source->code, json_deep_copy(source->path),
-	                           copy_text(source->message), copy_text(source->fix),
-	                           copy_text(source->detail)};
+	const struct error copy = {
+	    source->code,           json_deep_copy(source->path), copy_text(source->message),
+	    copy_text(source->fix), copy_text(source->detail),    source->line};
 
 	error_clear(error);
 	*error = copy;

@@ -18,6 +18,7 @@ struct error {
 	char *message; /* the operation, the object and the cause */
 	char *fix;     /* what the reader can do about it, or NULL */
 	char *detail;  /* for operators only, such as a setting or a file's name; or NULL */
+	unsigned line; /* in the file at fault, from 1; or 0 if it is not known */
 };
 
 /* Who reads the text of an error. */

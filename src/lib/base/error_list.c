@@ -1,0 +1,113 @@
+#include "lib/base/error_list.h"
+
+#include "lib/base/alloc.h"
+#include "lib/base/json_text.h"
+
+void error_list_clear(struct error_list *list)
+{
+	for (size_t i = 0; i < list->n; i++)
+		error_clear(&list->items[i]);
+	free(list->items);
+	error_clear(&list->dropped);
+	*list = (struct error_list){.scope = list->scope};
+}
+
+/* Return the zeroed place of a new error with this code. */
+static struct error *next_slot(struct error_list *list, enum status code)
+{
+	const bool sets_status = list->n == 0 || (code == ST_INVALID && list->status != ST_INVALID);
+
+	error_clear(&list->dropped);
+	if (sets_status)
+		list->status = code;
+	if (list->n >= ERROR_LIST_MAX && !sets_status)
+		return &list->dropped;
+	list->items = xreallocarray(list->items, list->n + 1, sizeof *list->items);
+	list->items[list->n] = (struct error){0};
+	return &list->items[list->n++];
+}
+
+static void prepend_scopes(struct error *error, const struct error_scope *scope)
+{
+	if (error->path == NULL)
+		error->path = json_array();
+	for (; scope != NULL; scope = scope->parent)
+		(void)json_array_insert_new(error->path, 0,
+		                            scope->key != NULL
+		                                ? json_text(scope->key)
+		                                : json_integer((json_int_t)scope->index));
+}
+
+enum status error_add(struct error_list *list, const char *key, const char *fmt, ...)
+{
+	const struct error_scope member = {.parent = list->scope, .key = key};
+	struct error *error = next_slot(list, ST_INVALID);
+	va_list args;
+
+	error->code = ST_INVALID;
+	va_start(args, fmt);
+	if (vasprintf(&error->message, fmt, args) < 0)
+		abort_for_lack_of_memory();
+	va_end(args);
+	prepend_scopes(error, key == NULL ? list->scope : &member);
+	return ST_INVALID;
+}
+
+enum status error_add_fix(struct error_list *list, const char *fmt, ...)
+{
+	struct error *error =
+	    list->dropped.message != NULL ? &list->dropped : &list->items[list->n - 1];
+	va_list args;
+
+	free(error->fix);
+	va_start(args, fmt);
+	if (vasprintf(&error->fix, fmt, args) < 0)
+		abort_for_lack_of_memory();
+	va_end(args);
+	return error->code;
+}
+
+enum status error_add_copy(struct error_list *list, const char *label, const struct error *error)
+{
+	struct error *copy = next_slot(list, error->code);
+
+	error_copy(copy, error);
+	prepend_scopes(copy, list->scope);
+	if (label != NULL) {
+		free(copy->message);
+		copy->message = xasprintf("%.200s: %s", label, error->message);
+	}
+	return error->code;
+}
+
+void error_add_all(struct error_list *list, const char *label, const struct error_list *other)
+{
+	for (size_t i = 0; i < other->n; i++)
+		(void)error_add_copy(list, label, &other->items[i]);
+}
+
+bool error_list_concerns(const struct error_list *list, const char *key)
+{
+	for (size_t i = 0; i < list->n; i++) {
+		if (json_is_str(json_array_get(list->items[i].path, 0), key))
+			return true;
+	}
+	return false;
+}
+
+enum status error_list_format(const struct error_list *list, const char *label, char *text,
+                              size_t size)
+{
+	size_t i = 0;
+	char *whole;
+
+	if (list->n == 0)
+		return ST_OK;
+	while (list->items[i].code != list->status)
+		i++;
+	whole = error_text(&list->items[i], ERROR_FOR_OPERATOR);
+	(void)snprintf(text, size, "%s%s%s", label == NULL ? "" : label, label == NULL ? "" : ": ",
+	               whole);
+	free(whole);
+	return list->status;
+}
