@@ -286,3 +286,29 @@ def test_survivors_write_missing_records():
 def test_kills_under_load():
     """every side effect has a record after kills under load"""
     print(run_kills(2, 3))
+
+
+@pytest.mark.parametrize("state", ["session", "shared"])
+def test_blocked_log_passes_writes_on(state):
+    """a node that cannot record a write passes it to a node that can, and still serves reads"""
+    upstream = {"command": "python3", "args": [SERVER], "prefix": "", "state": state}
+    with ThreeNodes(upstream=upstream).enable_audit() as lab:
+        blocked = lab.nodes[OWNER]
+        os.mkfifo(blocked.settings["ERLMCP_AUDIT_LOG"])
+        reader = os.open(blocked.settings["ERLMCP_AUDIT_LOG"], os.O_RDONLY | os.O_NONBLOCK)
+        lab.serve("upstream")
+        clients = [lab.client(), lab.client()]
+        os.close(reader)
+        assert text_of(call(clients[0], "read", OWNER, name="read")[1]) == "READ"
+        wait_until(
+            lambda: any(alarm["word"] == "audit_log" for alarm in blocked.status()["alarms"]),
+            30,
+            "the alarm for a FIFO without a reader",
+        )
+        clients.append(RoamingClient(lab))
+        for number, (client, node) in enumerate(zip(clients, (OWNER, ENTRY, OWNER))):
+            name = f"write{number}"
+            request_id, response = call(client, "write", node, name=name)
+            assert "result" in response, response
+            assert lab.count(name) == 1
+            assert lab.wait_record(request_id=request_id)["node"] != blocked.name

@@ -99,11 +99,18 @@ static bool lacks_key(const struct gateway_call *call)
 	return gateway_call_needs_journal(call) && !sealing_is_available(call->gateway);
 }
 
-/* Without any key, a read-only call could neither ask for input nor be restarted elsewhere. */
-static bool prefers_node_with_key(const struct gateway_call *call)
+/* Return whether a fault of this node stands in the call's way. A quarantine and a user's limits do
+ * not count, because passing the call on would defeat them. */
+static bool prefers_other_node(const struct gateway_call *call)
 {
-	return lacks_key(call) ||
-	       (!sealing_is_available(call->gateway) && !sealing_has_key(call->gateway));
+	const struct gateway *gw = call->gateway;
+
+	if (lacks_key(call))
+		return true;
+	if (gateway_call_needs_write_ahead(call) && audit_log_rejects_calls(gw->audit))
+		return true;
+	/* Without any key, a read-only call could neither ask for input nor be restarted. */
+	return !sealing_is_available(gw) && !sealing_has_key(gw);
 }
 
 /* If no other node has seen the call, nothing is stored, so a retry can run elsewhere. */
@@ -189,7 +196,7 @@ static void send_to_peer(struct gateway_call *call)
 }
 
 /* Any node can run a call without affinity. This one does, unless it cannot start the call's shared
- * upstream, is about to exit or cannot encrypt, and another node is better suited. */
+ * upstream, is about to exit or has a fault, and another node is better suited. */
 static void route_without_affinity(struct gateway_call *call)
 {
 	struct gateway *gw = call->gateway;
@@ -197,7 +204,7 @@ static void route_without_affinity(struct gateway_call *call)
 	const uint64_t self = frontend_process_id(gw->frontend);
 	uint64_t process = self;
 
-	if (prefers_node_with_key(call) ||
+	if (prefers_other_node(call) ||
 	    (provider_is_upstream(provider) &&
 	     (upstream_capacity_is_failing(upstream_get_capacity(provider)) ||
 	      frontend_drain_status(gw->frontend)->phase == DRAIN_CLOSED)))
@@ -220,7 +227,7 @@ static bool send_to_owner(struct gateway_call *call)
 
 	if (call->owner.process == call->gateway->process) {
 		call->admission = placement_admit(call->gateway, &key, call->owner.epoch,
-		                                  prefers_node_with_key(call));
+		                                  prefers_other_node(call));
 		if (call->admission == NULL)
 			return false;
 		call->admission_round = placement_round(call->admission);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/audit/audit.h"
 #include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
@@ -10,18 +11,22 @@
 #include "upstream/catalog.h"
 #include "upstream/upstream.h"
 
-/* An advertisement is a header (the type byte, then 1 if the node accepts instances) followed by a
+/* An advertisement is a header (the type byte, then enum acceptance) followed by a
  * list with one entry per upstream: u8 enum upstream_capacity, u16 length and the name. The list
  * starts with an entry without a name, for the built-in providers. */
 enum { HEADER_BYTES = 2, LIST_BYTES_MAX = 1 << 20 };
 
 enum { PEERS_MAX = 2 * MEMBERS_MAX }; /* leaves room for processes that have exited */
 
+/* Which work a node wants. Older nodes take every value but ACCEPTS_ALL for ACCEPTS_NONE. */
+enum acceptance { ACCEPTS_NONE, ACCEPTS_ALL, ACCEPTS_READS };
+
 /* How suitable a node is for a new instance, from best to worst. */
 enum rank {
 	RANK_HAS_ROOM,
 	RANK_WOULD_EVICT,
 	RANK_FAILED_EARLIER,
+	RANK_READ_ONLY,
 	RANK_DRAINING,
 	RANK_FULL,
 	RANK_FAILING
@@ -32,13 +37,13 @@ struct peer {
 	uint64_t process;      /* 0 if the entry is unused */
 	uint64_t sent_version; /* of the last advertisement sent to it, or 0 */
 	bool advertised;       /* accepting and list are valid */
-	bool accepting;
+	enum acceptance accepting;
 	struct buf list;
 };
 
 struct placement_policy {
 	struct frontend *frontend;
-	bool accepting;
+	enum acceptance accepting;
 	struct buf list;      /* this node's upstreams, as advertised */
 	struct buf next_list; /* being collected for the next tick */
 	uint64_t version;     /* incremented when accepting or list changes */
@@ -109,7 +114,7 @@ static struct peer *get_or_create_peer(struct placement_policy *policy, uint64_t
 
 static void send_advertisement(const struct placement_policy *policy, struct peer *peer)
 {
-	const uint8_t header[] = {PLACEMENT_ADVERTISEMENT, policy->accepting, 0, 0, 0};
+	const uint8_t header[] = {PLACEMENT_ADVERTISEMENT, (uint8_t)policy->accepting, 0, 0, 0};
 
 	if (frontend_peer_send(policy->frontend, peer->process,
 	                       (struct bytes_view){header, sizeof header},
@@ -176,16 +181,26 @@ void placement_policy_tick(struct placement_policy *policy)
 }
 
 /* A node whose disk hangs may keep serving for a while, but can fail its calls at any time. */
-static bool is_in_service(const struct placement_policy *policy)
+static enum acceptance local_acceptance(const struct placement_policy *policy)
 {
-	return !frontend_is_draining(policy->frontend) &&
-	       !frontend_disk_is_hung(policy->frontend) &&
-	       sealing_is_available(gateway_of(policy->frontend));
+	const struct gateway *gw = gateway_of(policy->frontend);
+
+	if (frontend_is_draining(policy->frontend) || frontend_disk_is_hung(policy->frontend) ||
+	    !sealing_is_available(gw))
+		return ACCEPTS_NONE;
+	return audit_log_rejects_calls(gw->audit) ? ACCEPTS_READS : ACCEPTS_ALL;
+}
+
+bool placement_policy_refuses_writes(const struct placement_policy *policy)
+{
+	const struct gateway *gw = gateway_of(policy->frontend);
+
+	return !sealing_is_available(gw) || audit_log_rejects_calls(gw->audit);
 }
 
 void placement_policy_update_accepting(struct placement_policy *policy, bool catalog_ready)
 {
-	const bool accepting = catalog_ready && is_in_service(policy);
+	const enum acceptance accepting = catalog_ready ? local_acceptance(policy) : ACCEPTS_NONE;
 
 	if (accepting == policy->accepting)
 		return;
@@ -202,7 +217,7 @@ void placement_policy_receive(struct placement_policy *policy, uint64_t from,
 	if (message.len < HEADER_BYTES)
 		return;
 	peer = get_or_create_peer(policy, from);
-	peer->accepting = message.at[1] == 1;
+	peer->accepting = message.at[1] <= ACCEPTS_READS ? message.at[1] : ACCEPTS_NONE;
 	buf_reset(&peer->list);
 	buf_bytes(&peer->list, message.at + HEADER_BYTES, message.len - HEADER_BYTES);
 	peer->advertised = buf_status(&peer->list) == ST_OK;
@@ -230,16 +245,16 @@ static void advertise_capacity(struct placement_policy *policy, const char *name
 	update_peers(policy);
 }
 
-static enum rank rank_of(unsigned capacity, bool accepting)
+static enum rank rank_of(unsigned capacity, enum acceptance accepting)
 {
-	if (capacity == UPSTREAM_FAILED_EARLIER)
-		return accepting ? RANK_FAILED_EARLIER : RANK_DRAINING;
-	if (capacity >= UPSTREAM_START_FAILING)
+	if (capacity >= UPSTREAM_START_FAILING && capacity != UPSTREAM_FAILED_EARLIER)
 		return RANK_FAILING;
 	if (capacity == UPSTREAM_NO_ROOM)
 		return RANK_FULL;
-	if (!accepting)
-		return RANK_DRAINING;
+	if (accepting != ACCEPTS_ALL)
+		return accepting == ACCEPTS_READS ? RANK_READ_ONLY : RANK_DRAINING;
+	if (capacity == UPSTREAM_FAILED_EARLIER)
+		return RANK_FAILED_EARLIER;
 	return capacity == UPSTREAM_HAS_ROOM ? RANK_HAS_ROOM : RANK_WOULD_EVICT;
 }
 
@@ -291,7 +306,7 @@ uint64_t placement_policy_choose(struct placement_policy *policy, const struct p
 {
 	const uint64_t self = frontend_process_id(policy->frontend);
 	/* policy->accepting lags behind the loading of the catalog, which has happened by now. */
-	const bool accepting = is_in_service(policy);
+	const enum acceptance accepting = local_acceptance(policy);
 	const enum upstream_capacity capacity = upstream_get_capacity(provider);
 	const uint64_t other = best_peer(policy, provider, avoid, rank_of(capacity, accepting));
 
@@ -304,7 +319,7 @@ uint64_t placement_policy_choose(struct placement_policy *policy, const struct p
 bool placement_policy_should_move(const struct placement_policy *policy,
                                   const struct provider *provider)
 {
-	const enum rank local = rank_of(upstream_get_capacity(provider), true);
+	const enum rank local = rank_of(upstream_get_capacity(provider), ACCEPTS_ALL);
 
 	return local >= RANK_FULL && best_peer(policy, provider, 0, local) != 0;
 }
@@ -326,5 +341,7 @@ bool placement_policy_peer_never_started(const struct placement_policy *policy,
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,
                                        const struct provider *provider)
 {
-	return best_peer(policy, provider, 0, RANK_DRAINING);
+	const bool stays_in_service = local_acceptance(policy) != ACCEPTS_NONE;
+
+	return best_peer(policy, provider, 0, stays_in_service ? RANK_READ_ONLY : RANK_DRAINING);
 }

@@ -31,8 +31,13 @@ void placement_policy_add_upstream(struct placement_policy *policy,
 void placement_policy_tick(struct placement_policy *policy);
 
 /* Determine whether this node accepts new instances, and advertise a change immediately. It does
- * not until its catalog is loaded, nor while it drains, its disk hangs or it cannot encrypt. */
+ * not until its catalog is loaded, nor while it drains, its disk hangs or it cannot encrypt.
+ * While its audit log rejects calls, it is only a last resort. */
 void placement_policy_update_accepting(struct placement_policy *policy, bool catalog_ready);
+
+/* Return whether this node must refuse mutating calls that another node could run, because it
+ * cannot encrypt their outcome or write their audit record. */
+bool placement_policy_refuses_writes(const struct placement_policy *policy);
 
 /* Store the advertisement of the process `from`, which starts with PLACEMENT_ADVERTISEMENT. Copies
  * message. Malformed entries count as upstreams that the process does not have. */
@@ -45,7 +50,8 @@ void placement_policy_on_reset(struct placement_policy *policy, uint64_t process
 /* Return the process that should own a new instance of provider, or run a call to it if it has
  * no affinity. In order of preference, that is a node with
  * room, a node that must stop an idle instance, a node that may retry a cluster-wide upstream, a
- * draining node, a full node, and a node where the upstream fails to start. This node wins ties;
+ * node whose audit log rejects calls, a draining node, a full node, and a node where the upstream
+ * fails to start. This node wins ties;
  * ties between other nodes are broken at random. `avoid` is another process that must not be
  * chosen, or 0.
  *
@@ -64,7 +70,8 @@ bool placement_policy_peer_never_started(const struct placement_policy *policy,
                                          const struct provider *provider);
 
 /* Return the best other process to take over an instance of provider, or 0 if all others are
- * draining, full or unable to start it. */
+ * draining, full or unable to start it. Nodes whose audit log rejects calls do not relieve each
+ * other. */
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,
                                        const struct provider *provider);
 
