@@ -10,7 +10,7 @@
 
 #include "config/config_internal.h"
 #include "lib/os/atomic_file.h"
-#include "lib/os/regular_file.h"
+#include "lib/os/text_file.h"
 
 enum { COOKIE_LETTERS = 20 }; /* same length as Erlang generates; 94 bits */
 
@@ -83,13 +83,12 @@ static void read_cookie(struct config *c, const char *path, const struct stat *i
 		              "%s must be accessible only by its owner: chmod 400 %s", path, path);
 		return;
 	}
-	if (regular_file_read(path, &file, &cause) != ST_OK || buf_text(&file) == NULL) {
+	if (text_file_read(path, &file, &cause) != ST_OK) {
 		config_report(c, DIAGNOSTIC_ERROR,
-		              "%s cannot be read (%s): set ERLANG_COOKIE instead", path,
-		              cause == NULL ? status_text(ST_NOMEM) : cause);
+		              "%s cannot be read (%s): set ERLANG_COOKIE instead", path, cause);
 	} else {
 		len = strcspn((const char *)file.base, "\r\n");
-		if (len == 0 || len >= CONFIG_COOKIE_MAX || strlen((const char *)file.base) < len) {
+		if (len == 0 || len >= CONFIG_COOKIE_MAX) {
 			config_report(
 			    c, DIAGNOSTIC_ERROR,
 			    "%s must hold one line of 1 to 255 characters; write one, or set "

@@ -11,7 +11,7 @@
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
 #include "lib/base/spelling.h"
-#include "lib/os/regular_file.h"
+#include "lib/os/text_file.h"
 
 /* arena size for parsing CONFIG_FILE_MAX bytes */
 enum { SYS_CONFIG_MEMORY = 16 * 1024 * 1024 };
@@ -200,7 +200,7 @@ enum status config_from_sys_config(const struct config_input *in, struct config 
 		config_locate_file(c, in->root, "sys.config", path);
 	s.path = path;
 	arena_init(&s.arena, SYS_CONFIG_MEMORY);
-	st = regular_file_read(path, &file, &cause);
+	st = text_file_read(path, &file, &cause);
 	if (st == ST_OK) {
 		st = parse_sys_config(&s, &file);
 	} else if (st != ST_NOMEM && (st != ST_NOT_FOUND || in->sys_config != NULL)) {

@@ -8,7 +8,7 @@
 #include "config/vmargs.h"
 #include "lib/base/arena.h"
 #include "lib/base/spelling.h"
-#include "lib/os/regular_file.h"
+#include "lib/os/text_file.h"
 
 enum { VM_ARGS_MEMORY = 8 * 1024 * 1024 }; /* enough to parse a file of CONFIG_FILE_MAX bytes */
 
@@ -388,7 +388,7 @@ enum status config_from_vm_args(const struct config_input *in, struct config *c)
 	else
 		config_locate_file(c, in->root, "vm.args", path);
 	r.path = path;
-	st = regular_file_read(path, &file, &cause);
+	st = text_file_read(path, &file, &cause);
 	if (st == ST_OK) {
 		st = parse_and_apply(&r, &file);
 	} else if (st != ST_NOMEM && (st != ST_NOT_FOUND || in->vm_args != NULL)) {

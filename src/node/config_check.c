@@ -12,6 +12,7 @@
 #include "lib/base/text.h"
 #include "lib/http/io/client.h"
 #include "lib/net/tls.h"
+#include "lib/os/text_file.h"
 #include "node/feature/feature.h"
 #include "node/feature/problems.h"
 #include "node/feature/signed_identity/issuer.h"
@@ -23,8 +24,6 @@
 #include "upstream/document.h"
 #include "upstream/signed_identity.h"
 
-enum { SYS_CONFIG_LINES_MAX = 100000 };
-
 _Static_assert((int)UPSTREAM_REASON_MAX <= (int)CONFIG_MESSAGE_MAX &&
                    (int)TLS_ERROR_MAX <= (int)CONFIG_MESSAGE_MAX,
                "loaders write their messages to buffers of this size");
@@ -34,24 +33,24 @@ _Static_assert((int)UPSTREAM_REASON_MAX <= (int)CONFIG_MESSAGE_MAX &&
 /* Return the first line of a sys.config that has the tuple of a key outside a comment, or 0. */
 static unsigned find_sys_config_line(const char *path, const char *key)
 {
-	FILE *f = fopen(path, "re");
-	char text[CONFIG_MESSAGE_MAX];
-	unsigned found = 0;
+	AUTO_BUF file = buf_with_limit(CONFIG_FILE_MAX);
+	const char *cause;
+	char *rest;
 
-	for (unsigned line = 1; f != NULL && found == 0 && line < SYS_CONFIG_LINES_MAX &&
-	                        fgets(text, sizeof text, f) != NULL;
-	     line += strchr(text, '\n') != NULL) {
+	if (text_file_read(path, &file, &cause) != ST_OK)
+		return 0;
+	rest = (char *)file.base;
+	for (unsigned line = 1; rest != NULL; line++) {
+		const char *text = strsep(&rest, "\n");
 		const char *comment = text + strcspn(text, "%");
 
 		for (const char *at = text; (at = strchr(at, '{')) != NULL && at < comment;) {
 			at += 1 + strspn(at + 1, " \t'");
 			if (text_starts_with(at, key) && strchr(", \t'", at[strlen(key)]) != NULL)
-				found = line;
+				return line;
 		}
 	}
-	if (f != NULL)
-		(void)fclose(f);
-	return found;
+	return 0;
 }
 
 /* Diagnostics give their position as "FILE:LINE:COLUMN" or "FILE {APPLICATION,[{KEY,...}]}", either

@@ -70,7 +70,7 @@ def host_fixture():
 def test_syntax_and_precedence(host):
     """the file is parsed without a shell, and yields to the environment and to options"""
     host.file.write_text(
-        "#ERLMCP_HTTP_PORT=1\nexport HTTP_PORT=2\nHTTP_PORT\n=\n\n"
+        "\ufeff#ERLMCP_HTTP_PORT=1\nHTTP_PORT=2\nno_proxy=a\n\n"
         "ERLMCP_LOG_FILES=2\n\t ERLMCP_LOG_FILES='3' \r\nERLMCP_AUDIT_LOG=stdout\n"
         'ERLMCP_MCP_SERVERS_FILE="$HOME #a=b"'
     )
@@ -95,11 +95,15 @@ MALFORMED = [
     "FORCE_SHUTDOWN: hidden",
     'ERLMCP_MCP_TOKEN="hidden',
     "ERLMCP_MCP_TOKEN='hidden' # A comment",
+    "ERLMCP_DATA_DIR=/hidden  # A comment",
+    "ERLANG_COOKIE=${file:/run/hidden}",
+    "export LOG_LEVEL=hidden",
+    "hidden",
 ]
 
 
 def test_malformed_setting(host):
-    """a malformed line that names a setting keeps every node from starting, and is not shown"""
+    """a malformed line keeps every node from starting, and is not shown"""
     host.file.write_text("\n".join([*MALFORMED, host.file.read_text()]))
     numbers = [str(i + 1) for i in range(len(MALFORMED))]
     from_systemd = {"erlmcp_mcp_token": "hidden"}
@@ -111,13 +115,13 @@ def test_malformed_setting(host):
     host.run("erlmcp --dir node pid", 2)
 
 
-def test_other_malformed_line(host):
-    """any other line that has no effect is only a warning"""
-    lines = "\ufeff# ERLMCP_JOIN\n\r\nno_proxy=a\nexport LOG_LEVEL=hidden\n?\nNOTE='ERLMCP_JOIN\n"
-    host.file.write_text(lines + host.file.read_text(), encoding="utf-8")
-    stderr = host.run("erlmcp --dir node validate", no_proxy="a").stderr
-    assert re.findall(r"ignoring line (\d+) of erlmcp.env", stderr) == ["4", "5"]
-    assert "hidden" not in stderr
+def test_other_encoding(host):
+    """a file that is not UTF-8 is refused as such, whether it is named or the installation's"""
+    host.file.write_text(host.file.read_text(), encoding="utf-16")
+    (host.top / "etc").symlink_to("node")
+    refusal = "erlmcp.env: not UTF-8 text; save it as UTF-8\n"
+    assert host.run("erlmcp --dir node validate", 78).stderr.endswith(refusal)
+    assert host.run("erlmcp validate", 78, ERLMCP_ROOT=str(host.top)).stderr.endswith(refusal)
 
 
 def test_hints_keep_the_directory(host):

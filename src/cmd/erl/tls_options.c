@@ -1,6 +1,5 @@
 #include "cmd/erl/tls_options.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +7,7 @@
 #include "erlang/eval/eval.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
+#include "lib/os/text_file.h"
 
 enum { FILE_MAX = 64 * 1024, TERMS_MAX = 16 << 20 };
 
@@ -65,24 +65,21 @@ static bool apply_terms(struct tls_options *o, const struct term *terms)
 
 bool tls_options_read_file(struct tls_options *o, const char *path)
 {
-	static char text[FILE_MAX];
+	AUTO_BUF text = buf_with_limit(FILE_MAX);
 	const char *problem = "expected [{client, [{certfile, FILE}, {keyfile, FILE}, "
 	                      "{cacertfile, FILE}]}].";
-	FILE *file = fopen(path, "re");
+	const char *cause;
 	const struct term *terms;
 	AUTO_ARENA arena = arena_with_limit(TERMS_MAX);
 	unsigned line;
 	unsigned column;
-	size_t len;
 	bool ok;
 
-	if (file == NULL) {
-		(void)fprintf(stderr, "erl: cannot read %s: %s\n", path, strerror(errno));
+	if (text_file_read(path, &text, &cause) != ST_OK) {
+		(void)fprintf(stderr, "erl: cannot read %s: %s\n", path, cause);
 		return false;
 	}
-	len = fread(text, 1, sizeof text, file);
-	(void)fclose(file);
-	ok = eval_consult(&arena, text, len, &terms, &line, &column, &(const char *){NULL}) ==
+	ok = eval_consult(&arena, buf_text(&text), text.len, &terms, &line, &column, &cause) ==
 	         ST_OK &&
 	     apply_terms(o, terms);
 	if (!ok)

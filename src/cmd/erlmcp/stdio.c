@@ -17,8 +17,8 @@
 #include "lib/net/tls.h"
 #include "lib/os/clock.h"
 #include "lib/os/loop.h"
-#include "lib/os/regular_file.h"
 #include "lib/os/stdio_stream.h"
+#include "lib/os/text_file.h"
 #include "mcp/bridge/bridge.h"
 #include "node/cli/cli.h"
 #include "node/cli/options.h"
@@ -69,7 +69,7 @@ static const char *load_token(const struct bridge_driver *d)
 	const char *problem;
 	AUTO_BUF token = buf_with_limit(TOKEN_FILE_MAX - 1);
 
-	if (regular_file_read(d->options.token_file, &token, &problem) == ST_OK) {
+	if (text_file_read(d->options.token_file, &token, &problem) == ST_OK) {
 		while (token.len > 0 && isspace(token.base[token.len - 1]))
 			token.len--;
 		if (buf_text(&token) == NULL || buf_text(&token)[0] == '\0' ||

@@ -5,7 +5,7 @@ os_src = files('async_writer.c', 'atomic_file.c', 'descriptor_scan.c', 'epoll_ov
   'stdio_stream.c', 'subprocess.c', 'subprocess_watchdog.c', 'thread.c', 'timer_queue.c',
   'worker_pool.c')
 os_src += files('crash_report.c', 'hang_watch.c', 'modules.c', 'public_log.c', 'stack_trace.c')
-os_src += files('path_io.c', 'service_paths.c', 'subprocess_spawn.c')
+os_src += files('path_io.c', 'service_paths.c', 'subprocess_spawn.c', 'text_file.c')
 os_deps = [base_dep, uv_dep, threads_dep]
 os_lib = static_library('erlmcp_os', os_src, dependencies: os_deps, kwargs: module_args)
 os_dep = declare_dependency(link_with: os_lib, dependencies: os_deps, include_directories: src_inc)

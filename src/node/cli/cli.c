@@ -493,6 +493,19 @@ static int check_usage(const struct cli *c, const struct cli_command *cmd, int n
 
 #define UNTRUSTED_FILE_FIX "run as its owner (sudo -u), and let only the owner write (chmod go-w)"
 
+/* dir and subdirectory locate the file. fix applies unless st has a fix of its own. */
+static int report_unreadable_settings(const struct cli *c, const char *dir,
+                                      const char *subdirectory, enum status st, const char *cause,
+                                      const char *fix)
+{
+	(void)fprintf(stderr, "%s: cannot read %s%s/" SETTINGS_FILE ": %s", c->program, dir,
+	              subdirectory, cause);
+	if (st != ST_INVALID)
+		(void)fprintf(stderr, "; %s", st == ST_REFUSED ? UNTRUSTED_FILE_FIX : fix);
+	(void)fputc('\n', stderr);
+	return CLI_CONFIG;
+}
+
 static int load_named_settings(const struct cli *c, const char *dir)
 {
 	const char *fix = "set --dir or ERLMCP_DIR to a node's directory, and run as its owner";
@@ -504,11 +517,7 @@ static int load_named_settings(const struct cli *c, const char *dir)
 		return CLI_USAGE;
 	}
 	st = settings_file_load_directory(dir, &cause);
-	if (st == ST_OK)
-		return CLI_OK;
-	(void)fprintf(stderr, "%s: cannot read %s/" SETTINGS_FILE ": %s; %s\n", c->program, dir,
-	              cause, st == ST_REFUSED ? UNTRUSTED_FILE_FIX : fix);
-	return CLI_CONFIG;
+	return st == ST_OK ? CLI_OK : report_unreadable_settings(c, dir, "", st, cause, fix);
 }
 
 static bool starts_node(const struct cli_command *cmd)
@@ -528,16 +537,14 @@ static int load_installed_settings(struct cli *c, const struct cli_command *cmd)
 	if (c->root[0] == '\0')
 		return CLI_OK;
 	st = settings_file_load_installed(c->root, &cause);
-	if (st == ST_OK || st == ST_NOT_FOUND || !starts_node(cmd))
+	if (st == ST_OK || st == ST_NOT_FOUND || (st != ST_INVALID && !starts_node(cmd)))
 		return CLI_OK;
 	if (service_is_addressed(c) && getenv("NOTIFY_SOCKET") != NULL) /* this is the service */
 		fix = "give it the group " SERVICE_USER " and mode 0640";
 	else if (service_is_addressed(c))
 		fix = "start the service with " SERVICE_START
 		      ", or name another node's directory with --dir";
-	(void)fprintf(stderr, "%s: cannot read %s/etc/" SETTINGS_FILE ": %s; %s\n", c->program,
-	              c->root, cause, st == ST_REFUSED ? UNTRUSTED_FILE_FIX : fix);
-	return CLI_CONFIG;
+	return report_unreadable_settings(c, c->root, "/etc", st, cause, fix);
 }
 
 /* dir is the value of --dir, or NULL. Returns CLI_OK, or an exit status after printing an error. */
@@ -594,8 +601,6 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 	/* The nodes of `serve` and `stdio` are not in that directory. */
 	if (code == CLI_OK && dir != NULL && cmd->group != CLI_GROUP_TRY)
 		hints_add_directory(dir, prints_advice(c, kept, args));
-	if (code == CLI_OK && (starts_node(cmd) || strcmp(cmd->name, "validate") == 0))
-		settings_file_warn();
 	if (code == CLI_OK)
 		code = cmd->run(c, kept, args);
 	free(args);

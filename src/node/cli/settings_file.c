@@ -11,18 +11,11 @@
 
 #include "config/config.h"
 #include "lib/base/alloc.h"
+#include "lib/base/env_parser.h"
 #include "lib/base/json.h"
-#include "lib/base/text.h"
 #include "lib/os/regular_file.h"
+#include "lib/os/text_file.h"
 #include "node/cli/options.h"
-
-#define UPPERCASE       "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-#define NAME_CHARACTERS UPPERCASE "abcdefghijklmnopqrstuvwxyz0123456789_"
-#define BYTE_ORDER_MARK "\xEF\xBB\xBF"
-#define SYNTAX_FIX                                                                             \
-	"write NAME=value on one line, with an uppercase name, no `export`, no spaces around " \
-	"`=`, "                                                                                \
-	"and nothing after a closing quote"
 
 /* Where a file's relative paths start. */
 struct path_base {
@@ -31,21 +24,11 @@ struct path_base {
 };
 
 static json_t *supplied; /* the set of names for settings_file_supplies() */
-static json_t *ignored;  /* the numbers of the malformed lines that name no setting */
-static json_t *invalid;  /* the numbers of those that do */
+static json_t *invalid;  /* a message for each malformed line */
 
 bool settings_file_supplies(const char *name)
 {
 	return json_object_get(supplied, name) != NULL;
-}
-
-void settings_file_warn(void)
-{
-	for (size_t i = 0; i < json_array_size(ignored); i++)
-		(void)fprintf(stderr,
-		              "erlmcp: warning: ignoring line %u of " SETTINGS_FILE ": " SYNTAX_FIX
-		              "\n",
-		              (unsigned)json_integer_value(json_array_get(ignored, i)));
 }
 
 bool settings_file_is_valid(void)
@@ -56,10 +39,8 @@ bool settings_file_is_valid(void)
 void settings_file_report_errors(struct config *config)
 {
 	for (size_t i = 0; i < json_array_size(invalid); i++)
-		config_report(config, DIAGNOSTIC_ERROR,
-		              "line %u of " SETTINGS_FILE
-		              " names a setting, but cannot be parsed; " SYNTAX_FIX,
-		              (unsigned)json_integer_value(json_array_get(invalid, i)));
+		config_report(config, DIAGNOSTIC_ERROR, "%s",
+		              json_string_value(json_array_get(invalid, i)));
 }
 
 static bool is_relative_path(const char *name, const char *value)
@@ -111,87 +92,43 @@ static void set_default(const char *name, const char *value, const struct path_b
 	free(resolved);
 }
 
-static bool equals_ignoring_case(const char *word, size_t len, const char *name)
+/* Return whether name is meant as a setting, but is not spelled as its variable. In uppercase, a
+ * name such as LOG_LEVEL is probably meant for a server. */
+static bool is_misspelled_setting(const char *name)
 {
-	return name != NULL && strlen(name) == len && strncasecmp(word, name, len) == 0;
-}
-
-static bool is_setting(const char *word, size_t len)
-{
-	if (strncasecmp(word, "ERLMCP_", strlen("ERLMCP_")) == 0)
+	if (strpbrk(name, "abcdefghijklmnopqrstuvwxyz") == NULL)
+		return false;
+	if (strncasecmp(name, "ERLMCP_", strlen("ERLMCP_")) == 0)
 		return true;
 	for (size_t i = 0; i < config_n_keys; i++) {
-		if (equals_ignoring_case(word, len, config_keys[i].env))
+		if (config_keys[i].env != NULL && strcasecmp(name, config_keys[i].env) == 0)
 			return true;
-		/* In uppercase, a name such as LOG_LEVEL is probably meant for a server. */
-		if (strlen(config_keys[i].name) == len &&
-		    strncmp(word, config_keys[i].name, len) == 0)
+		if (strcmp(name, config_keys[i].name) == 0)
 			return true;
 	}
 	return false;
 }
 
-/* Return true if any word before the first "=" is a setting. */
-static bool names_setting(const char *line)
+/* A line is invalid even if systemd has understood it, because the commands would not. */
+static void parse_lines(const char *text, json_t *variables)
 {
-	while (*line != '\0' && *line != '=') {
-		const size_t len = strspn(line, NAME_CHARACTERS);
+	struct env_parser parser = {.rest = text, .syntax = ENV_SYNTAX_PLAIN};
 
-		if (is_setting(line, len))
-			return true;
-		line += len == 0 ? 1 : len;
-	}
-	return false;
-}
-
-/* systemd accepts more names in the same file, such as https_proxy. */
-static bool is_set_anyway(char *assignment)
-{
-	return getenv(strsep(&assignment, "=")) != NULL;
-}
-
-/* Add the line's variable to variables. Returns NULL, or the list that a malformed line belongs in.
- * A setting is invalid even if systemd has understood its line, because the commands would not. */
-static json_t *parse_line(char *line, json_t *variables)
-{
-	char *name = line + strspn(line, " \t");
-	char *value = name + strspn(name, UPPERCASE "0123456789_");
-	size_t len;
-
-	if (name[0] == '\0' || strchr("#;\r", name[0]) != NULL)
-		return NULL;
-	if (strspn(name, UPPERCASE) == 0 || *value != '=') {
-		if (names_setting(name))
-			return invalid;
-		return is_set_anyway(name) ? NULL : ignored;
-	}
-	*value++ = '\0';
-	len = strlen(value);
-	while (len > 0 && strchr(" \t\r", value[len - 1]) != NULL)
-		len--;
-	if (len >= 2 && strchr("\"'", value[0]) != NULL && value[len - 1] == value[0]) {
-		value++;
-		len -= 2;
-	} else if (len > 0 && strchr("\"' \t", value[0]) != NULL && names_setting(name)) {
-		return invalid;
-	}
-	(void)json_object_set_new(variables, name, json_stringn_nocheck(value, len));
-	return NULL;
-}
-
-static void parse_lines(char *lines, json_t *variables)
-{
-	if (ignored == NULL) {
-		ignored = json_array();
+	if (invalid == NULL)
 		invalid = json_array();
-	}
-	if (text_starts_with(lines, BYTE_ORDER_MARK))
-		lines += strlen(BYTE_ORDER_MARK);
-	for (unsigned number = 1; lines != NULL; number++) {
-		json_t *malformed = parse_line(strsep(&lines, "\n"), variables);
+	while (env_parser_next(&parser)) {
+		const char *problem = parser.problem;
 
-		if (malformed != NULL)
-			(void)json_array_append_new(malformed, json_integer(number));
+		if (problem == NULL && is_misspelled_setting(parser.name))
+			problem = "a setting's variable is in uppercase; `erlmcp config --help` "
+			          "lists them";
+		if (problem == NULL)
+			(void)json_object_set_new(variables, parser.name,
+			                          json_string(parser.value));
+		else
+			(void)json_array_append_new(
+			    invalid,
+			    json_sprintf("line %u of " SETTINGS_FILE ": %s", parser.line, problem));
 	}
 }
 
@@ -203,19 +140,14 @@ static enum status load_file(const struct path_base *base, const char **ret_caus
 	json_auto_t *variables = json_object();
 	const char *name;
 	json_t *value;
-	char *lines;
 
 	(void)snprintf(path, sizeof path, "%s/" SETTINGS_FILE, base->dir);
 	st = regular_file_read_trusted(path, &text, ret_cause);
-	if (st != ST_OK || text.len == 0)
+	if (st == ST_OK)
+		st = text_file_accept(&text, ret_cause);
+	if (st != ST_OK)
 		return st;
-	if (memchr(text.base, '\0', text.len) != NULL) {
-		*ret_cause = "not a text file";
-		return ST_IO;
-	}
-	lines = xstrndup((const char *)text.base, text.len);
-	parse_lines(lines, variables);
-	free(lines);
+	parse_lines(buf_text(&text), variables);
 	/* The file cannot redirect to another one: the sandbox would hide the wrong file. */
 	(void)json_object_del(variables, "ERLMCP_DIR");
 	json_object_foreach (variables, name, value)

@@ -1,12 +1,11 @@
 /* Reads erlmcp.env, which gives a node and all commands the same environment variables.
  *
- * Each line is NAME=value, with optional quotes around the value. Other lines are ignored, or are
- * errors if they name a setting. There are no escapes, continuation lines or expansions. As in
- * systemd, the last line for a name applies. A variable that already has a value in the environment
- * keeps it.
+ * The syntax is ENV_SYNTAX_PLAIN, and any other line is an error. As in systemd, the last line for
+ * a name applies. A variable that already has a value in the environment keeps it.
  *
- * Loading changes the environment, so do it before any thread uses that. It returns the
- * status of regular_file_read_trusted(), and on failure a static description in *ret_cause. */
+ * Loading changes the environment, so do it before any thread uses that. It returns the status of
+ * regular_file_read_trusted() or text_file_accept(), and on failure a static description in
+ * *ret_cause. */
 #ifndef NODE_CLI_SETTINGS_FILE_H
 #define NODE_CLI_SETTINGS_FILE_H
 
@@ -28,11 +27,7 @@ CHECKED enum status settings_file_load_installed(const char *root, const char **
  * and log directories by default. */
 CHECKED enum status settings_file_load_directory(const char *dir, const char **ret_cause);
 
-/* Print the numbers of the loaded file's malformed lines that name no setting on stderr. The lines
- * themselves may hold secrets. */
-void settings_file_warn(void);
-
-/* Return false if the loaded file has a malformed line that names a setting. */
+/* Return false if the loaded file has a malformed line. */
 bool settings_file_is_valid(void);
 
 /* Add an error with the number of each such line to the diagnostics of config. */

@@ -11,7 +11,7 @@
 #include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "lib/os/path_io.h"
-#include "lib/os/regular_file.h"
+#include "lib/os/text_file.h"
 #include "mcp/headers.h"
 #include "upstream/auth/client_certificate.h"
 
@@ -90,7 +90,7 @@ static void poll_token_file(struct credentials *credentials, int64_t now_ms)
 		credentials->mtime = st.st_mtim;
 		if (credentials->was_polled && credentials->config.check_reload != NULL)
 			cause = credentials->config.check_reload(credentials->config.set, path);
-		if (cause == NULL && regular_file_read(path, &text, &cause) == ST_OK)
+		if (cause == NULL && text_file_read(path, &text, &cause) == ST_OK)
 			set_token(credentials, now_ms, (const char *)text.base, text.len);
 	}
 	if (path_io_history()->delays != delays) /* the token may be older than st */

@@ -383,7 +383,7 @@ static enum status read_settings(struct upstream_config *config, char *reason)
 	if (st == ST_OK)
 		st = upstream_read_policy_config(config, reason);
 	if (st == ST_OK)
-		st = is_partial ? ST_NOT_FOUND : registries_inherit(config);
+		st = is_partial ? ST_NOT_FOUND : registries_inherit(config, reason);
 	return st;
 }
 

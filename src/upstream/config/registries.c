@@ -11,9 +11,10 @@
 #include "lib/base/alloc.h"
 #include "lib/base/url.h"
 #include "lib/os/path_io.h"
-#include "lib/os/regular_file.h"
+#include "lib/os/text_file.h"
 #include "upstream/config/config.h"
 #include "upstream/config/variables.h"
+#include "upstream/core/options.h"
 
 #define SPACE            " \t\r\n"
 #define PACKAGE_MANAGERS "?(*/)@(npx|npm|pnpx|pnpm|yarn|bunx|uvx|uv|pipx)"
@@ -142,11 +143,11 @@ static void npmrc_line_to_variable(const char *line, char *ret, size_t cap)
 }
 
 /* The last assignment of a key counts, so the lines are read backward. */
-static enum status inherit_npmrc(struct upstream_config *config, bool with_registries)
+static enum status inherit_npmrc(struct upstream_config *config, bool with_registries, char *reason)
 {
 	const char *named = find_value(environ, "npm_config_userconfig");
 	char text[PATH_MAX];
-	enum status st = ST_OK;
+	enum status st;
 	const char *cause;
 	AUTO_BUF file = buf_with_limit(VARIABLE_BYTES_MAX);
 
@@ -155,21 +156,30 @@ static enum status inherit_npmrc(struct upstream_config *config, bool with_regis
 		return ST_OK;
 	(void)snprintf(text, sizeof text, "%s%s", named != NULL ? named : getenv("HOME"),
 	               named != NULL ? "" : "/.npmrc");
-	buf_u8(&file, '\n');
-	if (regular_file_read(text, &file, &cause) == ST_OK && buf_text(&file) != NULL) {
-		for (char *line; st == ST_OK && (line = strrchr((char *)file.base, '\n')) != NULL;
-		     *line = '\0') {
-			npmrc_line_to_variable(line + 1, text, sizeof text);
-			if (has_name(text, "npm_config_cafile"))
-				st = add_variable(config, text, false);
-			else if (with_registries && has_name(text, NPM_REGISTRIES))
-				st = add_variable(config, text, true);
-		}
+	st = text_file_read(text, &file, &cause);
+	if (st == ST_INVALID) { /* going on would install from the public registry instead */
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read %.512s: %s", text, cause);
+		return ST_NOT_FOUND;
+	}
+	if (st != ST_OK)
+		return ST_OK;
+	for (bool is_first = false; st == ST_OK && !is_first;) {
+		char *newline = strrchr((char *)file.base, '\n');
+
+		is_first = newline == NULL;
+		npmrc_line_to_variable(is_first ? (char *)file.base : newline + 1, text,
+		                       sizeof text);
+		if (has_name(text, "npm_config_cafile"))
+			st = add_variable(config, text, false);
+		else if (with_registries && has_name(text, NPM_REGISTRIES))
+			st = add_variable(config, text, true);
+		if (!is_first)
+			*newline = '\0';
 	}
 	return st;
 }
 
-enum status registries_inherit(struct upstream_config *config)
+enum status registries_inherit(struct upstream_config *config, char *reason)
 {
 	enum status st = ST_OK;
 
@@ -186,7 +196,7 @@ enum status registries_inherit(struct upstream_config *config)
 				st = add_variable(config, *variable, true);
 		}
 		if (st == ST_OK && strcmp(languages[i].registries, NPM_REGISTRIES) == 0)
-			st = inherit_npmrc(config, inherits);
+			st = inherit_npmrc(config, inherits, reason);
 	}
 	return st;
 }

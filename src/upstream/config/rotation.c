@@ -36,9 +36,8 @@ static json_t *reread_credential(const struct upstream_config *config, const cha
 	char cause[UPSTREAM_REASON_MAX];
 	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX);
 
-	(void)snprintf(cause, sizeof cause, "%.512s is empty or contains a NUL byte", path);
-	if (variables_read_file(config, path, &text, cause) == ST_OK && text.len > 0 &&
-	    memchr(text.base, '\0', text.len) == NULL)
+	(void)snprintf(cause, sizeof cause, "%.512s is empty", path);
+	if (variables_read_file(config, path, &text, cause) == ST_OK && text.len > 0)
 		return json_string_nocheck(buf_text(&text));
 	if (json_string_length(previous) > 0) /* otherwise, the file is optional */
 		(void)snprintf(problem, UPSTREAM_REASON_MAX, "%s", cause);

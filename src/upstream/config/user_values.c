@@ -469,9 +469,8 @@ static bool append_user_file(struct upstream_config *config, const char *dir, co
 	append_file_name(&path, user);
 	if (buf_text(&path) != NULL)
 		st = variables_read_file(config, buf_text(&path), &secret, cause);
-	if (st == ST_OK && (secret.len == 0 || memchr(secret.base, '\0', secret.len) != NULL)) {
-		(void)snprintf(cause, sizeof cause, "%.512s is empty or contains a NUL byte",
-		               buf_text(&path));
+	if (st == ST_OK && secret.len == 0) {
+		(void)snprintf(cause, sizeof cause, "%.512s is empty", buf_text(&path));
 		st = ST_INVALID;
 	}
 	if (st == ST_OK && !secrets_add(secrets, "secret", buf_text(&secret), true))

@@ -7,10 +7,11 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/env_parser.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "lib/os/path_io.h"
-#include "lib/os/regular_file.h"
+#include "lib/os/text_file.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
@@ -88,7 +89,7 @@ char *variables_find_workspace(const char *path, bool *ret_is_project)
 	return dir;
 }
 
-/* Append a file of less than VARIABLE_BYTES_MAX bytes to b. */
+/* Append a file of less than VARIABLE_BYTES_MAX bytes to b. Returns as variables_read_file(). */
 static enum status read_file(const struct upstream_config *config, const char *path, struct buf *b,
                              char *reason)
 {
@@ -101,81 +102,32 @@ static enum status read_file(const struct upstream_config *config, const char *p
 
 	(void)snprintf(absolute, sizeof absolute, "%s%s%s", path[0] == '/' ? "" : base,
 	               path[0] == '/' ? "" : "/", in_home != NULL ? in_home : path);
-	st = regular_file_read(absolute, &text, &cause);
+	st = text_file_read(absolute, &text, &cause);
 	buf_bytes(b, text.base, text.len);
 	if (st == ST_OK)
 		return buf_text(b) == NULL ? ST_NOMEM : ST_OK;
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read %.512s: %s", path,
 	               st == ST_LIMIT ? "it must be smaller than 128 KiB" : cause);
-	return ST_NOT_FOUND;
-}
-
-/* Append the dotenv value that starts at text to b, and return the position after it. A quoted
- * value may span lines, and double quotes allow the escapes \n, \" and \\. */
-static const char *parse_env_value(const char *text, struct buf *b)
-{
-	const char quote = text[0];
-	size_t len = strcspn(text, "\r\n");
-
-	if ((quote == '"' || quote == '\'' || quote == '`') && strchr(text + 1, quote) != NULL) {
-		for (text++; *text != quote && *text != '\0'; text++) {
-			const bool escape = quote == '"' && text[0] == '\\' && text[1] != '\0' &&
-			                    strchr("n\"\\", text[1]) != NULL;
-
-			text += escape;
-			buf_u8(b, escape && *text == 'n' ? '\n' : (uint8_t)*text);
-		}
-		return text;
-	}
-	for (size_t i = 0; i < len; i++) {
-		if (text[i] == '#' && isblank((unsigned char)*(text + i - 1)))
-			len = i;
-	}
-	while (len > 0 && isblank((unsigned char)text[len - 1]))
-		len--;
-	buf_bytes(b, text, len);
-	return text + len;
-}
-
-/* Parse one assignment, or skip a line that is none. Returns the rest of the text, or NULL if out
- * of memory. */
-static const char *parse_env_line(const char *at, json_t *env)
-{
-	char name[REFERENCE_MAX];
-	AUTO_BUF value = buf_with_limit(VARIABLE_BYTES_MAX);
-	size_t len;
-	bool ok = true;
-
-	at += strspn(at, " \t");
-	if (skip_prefix(at, "export ") != NULL)
-		at += strlen("export") + strspn(at + strlen("export"), " ");
-	len = strcspn(at, "=# \t\r\n");
-	(void)snprintf(name, sizeof name, "%.*s", (int)len, at);
-	at += len + strspn(at + len, " \t");
-	if (len > 0 && *at == '=') {
-		at = parse_env_value(at + 1 + strspn(at + 1, " \t"), &value);
-		ok = buf_text(&value) != NULL &&
-		     json_object_set_new_nocheck(env, name,
-		                                 json_string_nocheck(buf_text(&value))) == 0;
-	}
-	at += strcspn(at, "\n");
-	return ok ? at + (*at == '\n') : NULL;
+	return st == ST_INVALID ? ST_REFUSED : ST_NOT_FOUND;
 }
 
 enum status variables_read_env_file(const struct upstream_config *config, const char *path,
                                     json_t *env, char *reason)
 {
-	const char *at = "";
 	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX);
-	enum status st = read_file(config, path, &text, reason);
+	const enum status st = read_file(config, path, &text, reason);
+	struct env_parser parser = {.rest = buf_text(&text), .syntax = ENV_SYNTAX_DOTENV};
 
-	if (st == ST_OK)
-		at = buf_text(&text);
-	if (skip_prefix(at, "\xef\xbb\xbf") != NULL) /* byte order mark */
-		at += 3;
-	while (at != NULL && *at != '\0')
-		at = parse_env_line(at, env);
-	return at == NULL ? ST_NOMEM : st;
+	if (st != ST_OK)
+		return st == ST_NOMEM ? ST_NOMEM : ST_NOT_FOUND;
+	while (env_parser_next(&parser) && parser.problem == NULL)
+		(void)json_object_set_new(env, parser.name, json_string(parser.value));
+	env_parser_close(&parser);
+	if (parser.problem == NULL)
+		return ST_OK;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read line %u of %.512s: %s",
+	               parser.line, path, parser.problem);
+	return ST_NOT_FOUND;
 }
 
 /* --- Looking up one reference ---------------------------------------------------------------- */
@@ -330,8 +282,8 @@ static json_t *read_contents(const struct upstream_config *config, const char *p
 	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX);
 	const enum status st = variables_read_file(config, path, &text, reason);
 
-	if (st == ST_NOT_FOUND)
-		return json_pack("[o]", json_string_nocheck(reason));
+	if (st == ST_NOT_FOUND || st == ST_REFUSED)
+		return json_pack("[o, i]", json_string_nocheck(reason), (int)st);
 	return st == ST_OK ? json_stringn_nocheck(buf_text(&text), text.len) : NULL;
 }
 
@@ -348,7 +300,7 @@ static enum status append_file(struct upstream_config *config, json_t *files, co
 	if (json_is_array(contents)) {
 		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s",
 		               json_string_value(json_array_get(contents, 0)));
-		return ST_NOT_FOUND;
+		return (enum status)json_integer_value(json_array_get(contents, 1));
 	}
 	if (contents == NULL || !remember_value(config, path, json_string_value(contents)))
 		return ST_NOMEM;
@@ -451,6 +403,8 @@ static enum status expand_references(struct upstream_config *config, json_t *fil
 		if (fallback != NULL)
 			*fallback = '\0';
 		st = append_reference(config, files, reference, b, reason);
+		if (st == ST_REFUSED) /* a default does not replace a file in another encoding */
+			return ST_NOT_FOUND;
 		if (fallback != NULL && st != ST_NOMEM && st != ST_INVALID && b->len == before) {
 			st = ST_OK;
 			text += strlen("${") + strlen(reference) + strlen(":-");
@@ -462,24 +416,36 @@ static enum status expand_references(struct upstream_config *config, json_t *fil
 	return st;
 }
 
-/* Gemini CLI omits the braces. That form is expanded only as a whole value, because elsewhere it is
- * more likely to be part of a shell script or a password. */
-static bool expand_bare_reference(struct upstream_config *config, const char *text, struct buf *b)
+/* Return the name in "$NAME" or "Bearer $NAME", or NULL. Gemini CLI omits the braces. That form
+ * counts only as a whole value, because elsewhere it is more likely to be part of a shell script or
+ * a password. */
+static const char *find_bare_reference(const char *text)
 {
 	const char *token = skip_prefix(text, "Bearer ");
 	const char *name = skip_prefix(token != NULL ? token : text, "$");
 
-	if (name == NULL || name[name_length(name)] != '\0' || getenv(name) == NULL)
-		return false;
-	buf_printf(b, "%s", token != NULL ? "Bearer " : "");
-	return append_env(config, name, b);
+	if (name == NULL || !(isalpha((unsigned char)name[0]) || name[0] == '_'))
+		return NULL;
+	return name[name_length(name)] == '\0' ? name : NULL;
 }
 
 static enum status expand_text(struct upstream_config *config, json_t *files, const char *text,
-                               struct buf *b, char *reason)
+                               const char *what, struct buf *b, char *reason)
 {
-	if (expand_bare_reference(config, text, b))
-		return ST_OK;
+	const char *name = find_bare_reference(text);
+
+	if (name != NULL &&
+	    (getenv(name) != NULL || strpbrk(name, "abcdefghijklmnopqrstuvwxyz") == NULL)) {
+		buf_bytes(b, text, strcspn(text, "$"));
+		return append_reference(config, files, name, b, reason);
+	}
+	/* With lowercase letters it may be a password, so it is neither refused nor shown. */
+	if (name != NULL)
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "a value in %.64s looks like $name, but no such variable is set, so it is "
+		    "passed on literally; if it is a variable, set it and write ${name}",
+		    what);
 	if (skip_prefix(text, "~/") != NULL && append_env(config, "HOME", b))
 		text++;
 	return expand_references(config, files, text, b, reason);
@@ -493,7 +459,7 @@ static enum status expand_value(struct upstream_config *config, json_t *files, c
 	AUTO_BUF b = buf_with_limit(VARIABLE_BYTES_MAX);
 
 	if (expand && json_is_string(value) && json_string_length(value) < VARIABLE_BYTES_MAX)
-		st = expand_text(config, files, json_string_value(value), &b, reason);
+		st = expand_text(config, files, json_string_value(value), what, &b, reason);
 	else if (!append_scalar(&b, value))
 		st =
 		    upstream_config_error(reason, "expected a string, number or boolean in ", what);

@@ -55,12 +55,14 @@ CHECKED enum status variables_expand_credential(struct upstream_config *config, 
 json_t *variables_input_defaults(const json_t *file, const json_t *entry);
 
 /* Add the NAME=VALUE lines of a dotenv file to the JSON object env. A relative path starts at the
- * workspace. Returns ST_OK, ST_NOT_FOUND if the file cannot be read, or ST_NOMEM. */
+ * workspace. Returns ST_OK, ST_NOT_FOUND if the file or one of its lines cannot be read, or
+ * ST_NOMEM. */
 CHECKED enum status variables_read_env_file(const struct upstream_config *config, const char *path,
                                             json_t *env, char *reason);
 
 /* Read a small regular file into the empty buffer b, without trailing white space. A relative path
- * starts at the workspace. Returns ST_OK, ST_NOT_FOUND if the file cannot be read, or ST_NOMEM. */
+ * starts at the workspace. Returns ST_OK, ST_NOT_FOUND if the file cannot be read, ST_REFUSED if
+ * it is not UTF-8 text, or ST_NOMEM. */
 CHECKED enum status variables_read_file(const struct upstream_config *config, const char *path,
                                         struct buf *b, char *reason);
 

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
-#include "lib/os/regular_file.h"
+#include "lib/os/text_file.h"
 
 /* Conversion to strict JSON, preserving line numbers */
 
@@ -43,11 +43,8 @@ static char *skip_comment(char *pos, char *end)
 
 static void strip_extensions(char *pos, char *end)
 {
-	static const char bom[] = "\xef\xbb\xbf";
 	char *comma = NULL; /* set while the last token is a comma */
 
-	if (end - pos >= 3 && memcmp(pos, bom, 3) == 0)
-		blank_range(pos, pos + 3);
 	while (pos < end) {
 		char *comment_end = skip_comment(pos, end);
 
@@ -113,7 +110,7 @@ json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
 	const char *cause;
 	AUTO_BUF b = buf_with_limit(JSONC_FILE_MAX);
 
-	if (regular_file_read(path, &b, &cause) != ST_OK) {
+	if (text_file_read(path, &b, &cause) != ST_OK) {
 		(void)snprintf(errbuf, cap, "%s: %s", path, cause);
 		return NULL;
 	}
@@ -123,21 +120,24 @@ json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
 json_t *jsonc_load_stream(int fd, const char *name, char *errbuf, size_t cap)
 {
 	AUTO_BUF text = buf_with_limit(JSONC_FILE_MAX);
+	const char *cause = "the file is too large";
 	char chunk[4096];
 
 	while (buf_status(&text) == ST_OK) {
 		const ssize_t len = read(fd, chunk, sizeof chunk);
 
-		if (len == 0)
+		if (len == 0 && text_file_accept(&text, &cause) == ST_OK)
 			return parse_text(&text, name, errbuf, cap);
+		if (len == 0)
+			break;
 		if (len > 0) {
 			buf_bytes(&text, chunk, (size_t)len);
 		} else if (errno != EINTR) {
-			(void)snprintf(errbuf, cap, "%s: %s", name, strerror(errno));
-			return NULL;
+			cause = strerror(errno);
+			break;
 		}
 	}
-	(void)snprintf(errbuf, cap, "%s: the file is too large", name);
+	(void)snprintf(errbuf, cap, "%s: %s", name, cause);
 	return NULL;
 }
 
@@ -223,7 +223,7 @@ unsigned jsonc_find_line(const char *path, const json_t *keys)
 	const char *cause;
 	AUTO_BUF b = buf_with_limit(JSONC_FILE_MAX);
 
-	if (regular_file_read(path, &b, &cause) == ST_OK && b.len > 0) {
+	if (text_file_read(path, &b, &cause) == ST_OK && b.len > 0) {
 		strip_extensions((char *)b.base, (char *)b.base + b.len);
 		line = find_line((char *)b.base, (char *)b.base + b.len, keys);
 	}

@@ -1,5 +1,4 @@
-/* Parser for hand-edited JSON files (JSONC), which may contain comments, trailing commas and a byte
- * order mark (U+FEFF). */
+/* Parser for hand-edited JSON files (JSONC), which may contain comments and trailing commas. */
 #ifndef UPSTREAM_PROVIDER_JSONC_H
 #define UPSTREAM_PROVIDER_JSONC_H
 

@@ -11,7 +11,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
-#include "lib/os/regular_file.h"
+#include "lib/os/text_file.h"
 #include "lib/web/form.h"
 #include "node/feature/fetch/guard.h"
 #include "replication/table/mirror.h"
@@ -45,7 +45,7 @@ json_t *client_directory_load(const char *path, const char **ret_cause)
 	json_auto_t *documents = NULL;
 	AUTO_BUF text = buf_with_limit(CLIENTS_FILE_MAX);
 
-	if (regular_file_read(path, &text, ret_cause) == ST_OK) {
+	if (text_file_read(path, &text, ret_cause) == ST_OK) {
 		documents =
 		    json_loadb((const char *)text.base, text.len, JSON_REJECT_DUPLICATES, NULL);
 		*ret_cause = json_is_array(documents) ? NULL : "it is not a JSON array";

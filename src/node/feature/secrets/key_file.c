@@ -7,7 +7,7 @@
 #include "gateway/frontend/tables.h"
 #include "lib/os/file_watch.h"
 #include "lib/os/path_io.h"
-#include "lib/os/regular_file.h"
+#include "lib/os/text_file.h"
 #include "replication/table/list.h"
 #include "upstream/core/ops.h"
 
@@ -45,7 +45,7 @@ enum status key_file_read(const char *path, struct buf *text, struct keyring *re
 	enum status st;
 
 	buf_init(text, KEY_FILE_MAX);
-	st = regular_file_read(path, text, ret_cause);
+	st = text_file_read(path, text, ret_cause);
 	return st == ST_OK ? keyring_parse(buf_view(text), ret, ret_cause) : st;
 }
 

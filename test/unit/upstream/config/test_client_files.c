@@ -103,7 +103,7 @@ TEST(editor_variables_are_resolved)
 	     "`b`: {`command`: `~/x`, `args`: [`${userHome}`, `${input:api-key}`, "
 	     "`${input:team.id}`,"
 	     " `${input:path}`, `${NONE:-<${NONE:-${TEAM_ID}}>}}`, `$TEAM_ID`, `a $TEAM_ID`, "
-	     "`$NONE`,"
+	     "`$none`,"
 	     " `${`]},"
 	     "`c`: {`command`: `x`, `args`: [`${command:pick}`]},"
 	     "`d`: {`command`: `x`, `args`: [`${env:NONE}/`]}}}");
@@ -112,7 +112,7 @@ TEST(editor_variables_are_resolved)
 	(void)snprintf(expected, sizeof expected, "%s/sub", project);
 	assert_string_equal(find("a")->cwd, expected);
 	assert_args("b",
-	            "</users/u/x></users/u><one><two></d><<two>}><two><a $TEAM_ID><$NONE><${>");
+	            "</users/u/x></users/u><one><two></d><<two>}><two><a $TEAM_ID><$none><${>");
 	assert_true(find("c") == NULL && find("d") == NULL);
 }
 
@@ -121,7 +121,7 @@ TEST(env_file_is_read)
 	const struct upstream_config *up;
 
 	write_file(".env", "# A=no\r\nexport A = one # two\r\nB=`x\\n\\`y\\` # z`\nC='p\nq'\n"
-	                   "garbage\nD=a#b\nE=\nF=file");
+	                   "; note\nD=a#b\nE=\nF=file");
 	load(".cursor/mcp.json",
 	     "{`mcpServers`: {`a`: {`command`: `x`, `envFile`: `.env`, `env`: {`F`: `entry`}},"
 	     "`b`: {`command`: `x`, `envFile`: `${workspaceFolder}/none`},"
@@ -135,6 +135,34 @@ TEST(env_file_is_read)
 	assert_string_equal(env_of(up, "E"), "");
 	assert_string_equal(env_of(up, "F"), "entry");
 	assert_true(find("b") == NULL && find("c") == NULL);
+}
+
+static void assert_skipped(const char *name, const char *cause)
+{
+	assert_null(find(name));
+	assert_non_null(strstr(skipped_reason(json_object_get(set->file->skipped, name)), cause));
+}
+
+TEST(a_server_never_gets_other_values_than_were_written)
+{
+	write_file("marked", "\xef\xbb\xbf"
+	                     "A=1\r\n");
+	write_file("latin1", "A=caf\xe9");
+	write_file("colon", "A=1\nREAD_ONLY: true\n");
+	load("mcp.json",
+	     "{`mcpServers`: {"
+	     "`mark`: {`command`: `x`, `envFile`: `marked`, `args`: [`${file:marked}`, `$1`, `$`]},"
+	     "`encoding`: {`command`: `x`, `envFile`: `latin1`},"
+	     "`default`: {`command`: `x`, `args`: [`${file:latin1:-other}`]},"
+	     "`line`: {`command`: `x`, `envFile`: `colon`},"
+	     "`unset`: {`url`: `http://a`, `headers`: {`Authorization`: `Bearer $NO_PAT`}}}}");
+	assert_int_equal(unlink("marked") | unlink("latin1") | unlink("colon"), 0);
+	assert_args("mark", "<x><A=1><$1><$>");
+	assert_string_equal(env_of(find("mark"), "A"), "1");
+	assert_skipped("encoding", "latin1: not UTF-8 text");
+	assert_skipped("default", "latin1: not UTF-8 text");
+	assert_skipped("line", "line 2 of colon: it is not an assignment");
+	assert_skipped("unset", "not set on this node: NO_PAT");
 }
 
 TEST(other_layouts_are_understood)

@@ -188,7 +188,7 @@ static const char *inherit(const char *command_line, const char *own, const char
 	(void)snprintf(variable, sizeof variable, "%s=%s", name, value);
 	environ = (char *[]){variable, NULL};
 	config->env[0] = own == NULL ? NULL : strdup(own);
-	st = registries_inherit(config);
+	st = registries_inherit(config, (char[UPSTREAM_REASON_MAX]){""});
 	environ = own_environment;
 	assert_int_equal(st, ST_OK);
 	assert_int_equal(config->n_own_variables, own != NULL);
@@ -238,7 +238,7 @@ TEST(registries_are_inherited_without_a_sandbox)
 	json_decref(config->sandbox);
 	config->sandbox = NULL;
 	environ = (char *[]){variable, NULL};
-	st = registries_inherit(config);
+	st = registries_inherit(config, (char[UPSTREAM_REASON_MAX]){""});
 	environ = own_environment;
 	assert_int_equal(st, ST_OK);
 	assert_non_null(config->env[0]);
