@@ -340,7 +340,8 @@ TEST(memory_limit_is_enforced)
 
 	run_script(&r, "x=$(head -c 200000000 /dev/zero | tr '\\0' x); echo ${#x}",
 	           &(struct subprocess_config){.memory_max = 64 << 20}, "");
-	assert_true(r.code != 0 || strcmp(r.output, "200000000\n") != 0);
+	assert_int_not_equal(r.code, 0);
+	assert_string_equal(r.output, "");
 }
 
 TEST(missing_executable_fails_immediately)

@@ -409,11 +409,12 @@ TEST(excess_proposals_are_rejected_and_others_complete_once)
 	leader = elect_leader();
 	rc_isolate(&rc, leader, true);
 	first = rc.next_tag;
-	while (n < RC_TAGS - 1 && rc_create_session(&rc, leader, n, &st) != 0) {
+	while (n <= INFLIGHT_ENTRIES_MAX && rc_create_session(&rc, leader, n, &st) != 0) {
 		consensus_flush(rc.nodes[leader].consensus);
 		n++;
 	}
-	assert_true(n == RC_TAGS - 1 || st == ST_BUSY);
+	assert_int_equal(n, INFLIGHT_ENTRIES_MAX);
+	assert_int_equal(st, ST_BUSY);
 	rc_run_ms(&rc, 1000);
 	for (tag = first; tag < first + n; tag++) {
 		assert_int_equal(rc.outcomes[tag % RC_TAGS].n_callbacks, 1);

@@ -534,7 +534,6 @@ TEST(truncation_keeps_change_committed_by_next_message)
 
 TEST(disk_failure_is_reported_and_stops_node)
 {
-	struct raft_view view;
 	unsigned leader;
 	enum status st;
 
@@ -548,12 +547,23 @@ TEST(disk_failure_is_reported_and_stops_node)
 	assert_true(rc_run_until(&rc, rc_has_other_leader, leader, 3000));
 	rc_create_session(&rc, leader, 2, &st);
 	assert_int_equal(st, ST_CLOSED);
-	leader = (unsigned)rc_leader(&rc);
-	rc.nodes[(leader + 1) % 3].disk.failures = DISK_FAIL_META;
+	rc_close(&rc);
+}
+
+TEST(node_that_cannot_store_its_vote_stops_and_promises_nothing)
+{
+	unsigned leader;
+	unsigned voter;
+
+	rc_init(&rc, 3, 24);
+	rc_start_all(&rc);
+	leader = elect_leader();
+	voter = (leader + 1) % 3;
+	rc.nodes[voter].disk.failures = DISK_FAIL_META;
 	rc_isolate(&rc, leader, true);
 	rc_run_ms(&rc, 2000);
-	view = rc_view(&rc, (leader + 1) % 3);
-	assert_true(view.promise_us == 0 || !rc.nodes[(leader + 1) % 3].fatal);
+	assert_true(rc.nodes[voter].fatal);
+	assert_int_equal(rc_view(&rc, voter).promise_us, 0);
 	rc_close(&rc);
 }
 
