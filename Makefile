@@ -1,6 +1,6 @@
 # Entry points for the Meson build. Each build directory has one purpose:
 #   build/release  the build to install              build/asan  gcc, AddressSanitizer and UBSan
-#   build/clang    the second compiler, clang-tidy   build/fuzz  clang with libFuzzer
+#   build/clang    the second compiler               build/fuzz  clang with libFuzzer
 #   build/tsan     gcc, ThreadSanitizer              build/lint  runs the linters, compiles nothing
 #   build/demo     unoptimized, for `make run`      build/coverage  clang with counters
 #   build/checked  asan, with libraft's assertions   build/seeds  the optimized simulator, with them
@@ -112,7 +112,7 @@ check: ## the part of `make test` that needs neither root nor network namespaces
 test: deps-test ## with sanitizers: unit tests, simulator, a real partition, official MCP clients
 	@tools/test.sh test
 
-lint: deps-lint ## formatting, spelling and static analysis of scripts; the verdict depends on the tools' versions
+lint: deps-lint ## formatting, spelling and static analysis; the verdict depends on the tools' versions
 	@tools/test.sh lint
 
 test-ci: deps-system ## every system test that needs no special facility; .ci/run adds run, test and lint

@@ -3,9 +3,10 @@ foreach name : ['alloc', 'json', 'layers', 'paths', 'tables', 'words']
   test(name, find_program('lint' / name + '.sh'), suite: 'structure')
 endforeach
 # `make lint` has those whose verdict depends on the version of a tool.
-foreach name : ['python-format', 'format', 'scripts', 'sizes', 'spelling']
+foreach name : ['python-format', 'format', 'scripts', 'sizes', 'spelling', 'types']
   test(name, find_program('lint' / name + '.sh'), suite: 'lint', timeout: 120)
 endforeach
+test('tidy', find_program('lint/tidy.sh'), args: meson.project_build_root(), suite: 'lint', timeout: 600)
 test('cycles', find_program('python3'), args: [files('lint/cycles.py'), meson.project_build_root()],
   suite: 'structure')
 test('claims', find_program('python3'), args: files('lint/claims.py'), suite: 'structure')
@@ -20,6 +21,3 @@ test('mutants apply', find_program('python3'), args: [files('mutants.py'), 'chec
 # This mutant is caught within a few seeds, so compiling takes longer than simulating.
 test('one mutant', python, args: [files('mutants.py'), 'run', '--build', meson.current_build_dir() / 'mutants', '82-'],
   suite: 'area-analysis', env: {'CFLAGS': '-Og'}, timeout: 600)
-if cc.get_id() == 'clang'
-  test('tidy', find_program('lint/tidy.sh'), args: meson.project_build_root(), suite: 'area-analysis', timeout: 1500)
-endif
