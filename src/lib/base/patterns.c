@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "lib/base/user_name.h"
+#include "lib/base/utf8.h"
 
 enum { DECODINGS = 3 }; /* rounds of percent-decoding that an upstream might apply */
 
@@ -36,6 +37,70 @@ bool pattern_is_complete(const char *pattern)
 			return false;
 	}
 	return true;
+}
+
+/* White space in Unicode, and the zero-width spaces that come with text copied from a page. */
+static bool is_space(uint32_t code)
+{
+	static const uint32_t ranges[][2] = {{0x09, 0x0d},     {0x20, 0x20},     {0x85, 0x85},
+	                                     {0xa0, 0xa0},     {0x1680, 0x1680}, {0x2000, 0x200b},
+	                                     {0x2028, 0x2029}, {0x202f, 0x202f}, {0x205f, 0x2060},
+	                                     {0x3000, 0x3000}, {0xfeff, 0xfeff}};
+
+	for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
+		if (code >= ranges[i][0] && code <= ranges[i][1])
+			return true;
+	}
+	return false;
+}
+
+/* Return the number of bytes of the space at the start of text, or 0 if there is none. */
+static size_t space_width(const char *text)
+{
+	uint32_t code = 0;
+	const size_t width = utf8_read((const uint8_t *)text, strnlen(text, 4), &code);
+
+	return width > 0 && is_space(code) ? width : 0;
+}
+
+static const char *skip_spaces(const char *text)
+{
+	while (space_width(text) > 0)
+		text += space_width(text);
+	return text;
+}
+
+json_t *pattern_trim(const char *text)
+{
+	const bool excludes = *skip_spaces(text) == '!';
+	const char *start = skip_spaces(skip_spaces(text) + excludes);
+	const char *end = start;
+
+	for (const char *at = start; *at != '\0'; at = skip_spaces(end)) {
+		const bool escapes = at[0] == '\\' && at[1] != '\0';
+
+		end = at + (escapes ? 2 : 1);
+	}
+	return json_sprintf("%s%.*s", excludes ? "!" : "", (int)(end - start), start);
+}
+
+bool patterns_trim(json_t *patterns)
+{
+	bool has_changed = false;
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (patterns, i, item) {
+		const char *text = json_string_value(item);
+		const bool is_text = text != NULL && strlen(text) == json_string_length(item);
+		json_auto_t *trimmed = is_text ? pattern_trim(text) : NULL;
+
+		if (trimmed != NULL && json_equal(trimmed, item) != 1) {
+			(void)json_array_set(patterns, i, trimmed);
+			has_changed = true;
+		}
+	}
+	return has_changed;
 }
 
 static bool match_list(const json_t *patterns, const char *name, int flags, bool matched)

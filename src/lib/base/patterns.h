@@ -12,6 +12,14 @@
  * final backslash match nothing, which would silently disable an exclusion. */
 bool pattern_is_complete(const char *pattern);
 
+/* Return a new JSON string with text, but without the spaces at its ends or after a leading "!".
+ * That includes invisible ones, such as U+00A0. A backslash keeps the space that follows it. */
+json_t *pattern_trim(const char *text);
+
+/* Replace each string of an array with the result of pattern_trim(), and ignore any other value.
+ * Returns whether that has changed anything. */
+bool patterns_trim(json_t *patterns);
+
 /* Match name against a list of patterns. A pattern that starts with "!" excludes names, and a list
  * of only such patterns matches all other names. An empty or NULL list matches nothing. */
 bool patterns_match(const json_t *patterns, const char *name);

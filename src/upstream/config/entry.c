@@ -8,9 +8,11 @@
 #include "lib/base/alloc.h"
 #include "lib/base/fnv.h"
 #include "lib/base/json_text.h"
+#include "lib/base/patterns.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
+#include "upstream/config/entry_keys.h"
 #include "upstream/config/file.h"
 #include "upstream/config/forward_headers.h"
 #include "upstream/config/http.h"
@@ -466,6 +468,19 @@ static void redact_pasted_names(json_t *object, char reason[UPSTREAM_REASON_MAX]
 	}
 }
 
+static void trim_filters(struct upstream_config *config)
+{
+	for (const struct entry_key *key = entry_keys; key->name != NULL; key++) {
+		const bool has_patterns =
+		    key->type == KEY_PATTERNS || key->type == KEY_ALLOW_LIST ||
+		    key->type == KEY_DENY_LIST || key->type == KEY_ENTRY_FILTER;
+
+		if (has_patterns && patterns_trim(json_object_get(config->entry, key->name)))
+			upstream_log(config, UPSTREAM_LOG_NOTICE,
+			             "ignoring the spaces around a name in \"%s\"", key->name);
+	}
+}
+
 /* Takes ownership of the members of files. */
 static enum status parse_entry(const struct upstream_file *file, const char *name, json_t *entry,
                                struct entry_files files, struct upstream_config **ret, char *reason)
@@ -480,6 +495,7 @@ static enum status parse_entry(const struct upstream_file *file, const char *nam
 	config->name = xstrdup(name);
 	config->entry = json_deep_copy(entry);
 	config->input_defaults = variables_input_defaults(file->json, entry);
+	trim_filters(config);
 	st = read_entry(config, reason);
 	if (st == ST_OK)
 		st = collect_credentials(config);

@@ -234,13 +234,29 @@ static bool check_definition(struct check *check, const struct upstream_file *fi
 	return true;
 }
 
+/* Return a new copy of a definition, without spaces around the patterns of its selections. */
+static json_t *trim_definition(const json_t *definition)
+{
+	json_t *copy = json_deep_copy(definition);
+	const char *upstream;
+	json_t *selection;
+
+	json_object_foreach (json_object_get(copy, "upstreams"), upstream, selection) {
+		(void)patterns_trim(json_object_get(selection, "tools"));
+		(void)patterns_trim(json_object_get(selection, "prompts"));
+		(void)patterns_trim(json_object_get(selection, "resources"));
+	}
+	return copy;
+}
+
 enum status tool_set_check(const struct upstream_file *file, const char *name, json_t *definition,
                            char reason[UPSTREAM_REASON_MAX])
 {
 	struct check check = {
 	    .reason = reason,
 	    .owners = {[CATALOG_TOOL] = json_object(), [CATALOG_PROMPT] = json_object()}};
-	const bool valid = check_definition(&check, file, name, definition);
+	json_auto_t *trimmed = trim_definition(definition);
+	const bool valid = check_definition(&check, file, name, trimmed);
 
 	json_decref(check.owners[CATALOG_TOOL]);
 	json_decref(check.owners[CATALOG_PROMPT]);
@@ -258,7 +274,7 @@ void tool_sets_parse(struct upstream_file *file)
 		const bool valid = tool_set_check(file, name, definition, reason) == ST_OK;
 
 		(void)json_object_set_new(valid ? file->tool_sets : file->invalid_tool_sets, name,
-		                          valid ? json_incref(definition) : json_text(reason));
+		                          valid ? trim_definition(definition) : json_text(reason));
 	}
 }
 

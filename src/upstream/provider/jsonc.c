@@ -33,8 +33,9 @@ static char *skip_comment(char *pos, char *end)
 	const char *close = NULL;
 
 	if (end - pos >= 2 && memcmp(pos, "//", 2) == 0) {
-		close = memchr(pos, '\n', (size_t)(end - pos));
-		return close == NULL ? end : pos + (close - pos);
+		while (pos < end && *pos != '\n' && *pos != '\r')
+			pos++;
+		return pos;
 	}
 	if (end - pos >= 2 && memcmp(pos, "/*", 2) == 0)
 		close = memmem(pos + 2, (size_t)(end - pos) - 2, "*/", 2);

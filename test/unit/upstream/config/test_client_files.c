@@ -5,12 +5,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/payload.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/keys.h"
+#include "upstream/config/tool_sets.h"
 #include "upstream/core/state.h"
 #include "upstream/upstream.h"
 
@@ -163,6 +165,21 @@ TEST(a_server_never_gets_other_values_than_were_written)
 	assert_skipped("default", "latin1: not UTF-8 text");
 	assert_skipped("line", "line 2 of colon: it is not an assignment");
 	assert_skipped("unset", "not set on this node: NO_PAT");
+}
+
+TEST(filters_survive_stray_spaces_and_old_line_ends)
+{
+	load("mcp.json",
+	     "{`mcpServers`: {`a`: {`command`: `x`, // note\r`disabledTools`: [` delete\\u00a0`],\n"
+	     "`tools`: [` ! drop `, `!kept\\\\ `]}},"
+	     "`toolSets`: {`s`: {`upstreams`: {`a`: {`tools`: [`!read `]}}}}}");
+	assert_false(upstream_allows(find("a"), CATALOG_TOOL, "delete"));
+	assert_false(upstream_allows(find("a"), CATALOG_TOOL, "drop"));
+	assert_false(upstream_allows(find("a"), CATALOG_TOOL, "kept "));
+	assert_true(upstream_allows(find("a"), CATALOG_TOOL, "kept"));
+	assert_true(json_has_str(
+	    json_object_get(json_object_get(tool_set_selections(set->file, "s"), "a"), "tools"),
+	    "!read"));
 }
 
 TEST(other_layouts_are_understood)
