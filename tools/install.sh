@@ -24,7 +24,7 @@ for program in erlmcp erlmcp-admin; do
 	tools/release/target.py run "$build/src/cmd/$program" completion bash >"$root/share/bash-completion/completions/$program"
 	tools/release/target.py run "$build/src/cmd/$program" completion zsh >"$root/share/zsh/site-functions/_$program"
 done
-install -D -m 644 -t "$root/share/doc/erlmcp" "$build/libraft-license.txt" "$build/llhttp-license.txt"
+install -D -m 644 -t "$root/share/doc/erlmcp" "$build"/*-license.txt
 install -m 755 scripts/check-partition.sh scripts/make-certificates.sh scripts/scheduled-backup.sh \
 	scripts/init-deployment.sh scripts/install-files.sh scripts/test-network-partition.sh "$root/scripts/"
 install -m 755 scripts/runbooks/*.sh "$root/scripts/runbooks/"

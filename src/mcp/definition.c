@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <math.h>
 #include <string.h>
+#include <time.h>
 
 #include "lib/base/json_text.h"
 #include "mcp/payload.h"
@@ -109,11 +110,10 @@ static int two_digits(const char *text)
 
 static bool is_valid_date(int year, int month, int day)
 {
-	static const int days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-	const bool leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
+	struct tm date = {.tm_year = year - 1900, .tm_mon = month - 1, .tm_mday = day};
 
-	return month >= 1 && month <= 12 && day >= 1 &&
-	       day <= days[month - 1] + (leap && month == 2);
+	(void)timegm(&date); /* moves a day that does not exist into another month */
+	return date.tm_mon == month - 1 && date.tm_mday == day;
 }
 
 /* RFC 3339, 5.6, without leap seconds or lowercase letters. */

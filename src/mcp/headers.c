@@ -3,8 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include <openssl/evp.h>
-
+#include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "mcp/definition.h"
 #include "mcp/footprint.h"
@@ -26,20 +25,12 @@ bool mcp_header_value_is_safe(const char *value)
 
 void mcp_header_append_value(struct buf *b, const char *value)
 {
-	const size_t len = strlen(value);
-	uint8_t *dest;
-
 	if (mcp_header_value_is_safe(value)) {
 		buf_printf(b, "%s", value);
 		return;
 	}
 	buf_printf(b, "%s", base64_prefix);
-	/* EVP_EncodeBlock() adds a NUL, which is overwritten below. */
-	dest = buf_extend(b, (len + 2) / 3 * 4 + 1);
-	if (dest == NULL)
-		return;
-	(void)EVP_EncodeBlock(dest, (const uint8_t *)value, (int)len);
-	b->len--;
+	base64_encode(b, value, strlen(value));
 	buf_printf(b, "?=");
 }
 

@@ -7,6 +7,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
+#include "lib/base/utf8.h"
 #include "mcp/payload.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -73,31 +74,15 @@ static long parse_escape(const char **at, bool in_class)
 	return code >= 0xd800 && code <= 0xdfff ? ATOM_INVALID : code;
 }
 
-/* Return the bits that the first byte of a UTF-8 sequence contributes to its code point. */
-static long lead_byte_bits(unsigned char lead)
-{
-	if (lead >= 0xf0)
-		return lead & 0x07;
-	if (lead >= 0xe0)
-		return lead & 0x0f;
-	if (lead >= 0xc0)
-		return lead & 0x1f;
-	return lead & 0x7f;
-}
-
 static long parse_class_atom(const char **at)
 {
-	const unsigned char lead = (unsigned char)**at;
-	long code = lead_byte_bits(lead);
+	uint32_t code;
+	const size_t width = utf8_read((const uint8_t *)*at, strnlen(*at, 4), &code);
 
-	if (lead == '\0')
+	if (width == 0)
 		return ATOM_INVALID;
-	++*at;
-	if (lead == '\\')
-		return parse_escape(at, true);
-	for (int i = 0; i < 3 && ((unsigned char)**at & 0xc0) == 0x80; i++)
-		code = code << 6 | (*(*at)++ & 0x3f);
-	return code;
+	*at += width;
+	return code == '\\' ? parse_escape(at, true) : code;
 }
 
 /* *at follows the opening bracket. */

@@ -1,8 +1,8 @@
 /* Fuzz the decoders of key files, base64url, sealed values and the rows of personal secrets. */
 #include <assert.h>
 
-#include "auth/vault/base64url.h"
 #include "auth/vault/personal_secret.h"
+#include "lib/base/base64.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "auth/authorization_server/redirect.h"
-#include "auth/vault/base64url.h"
+#include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 
 static const char id_prefix[] = "dcr_";

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "auth/resource_server/settings.h"
-#include "auth/vault/base64url.h"
+#include "lib/base/base64.h"
 
 enum { FORMAT = 1 };
 

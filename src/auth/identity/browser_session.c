@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "auth/identity/api_key.h"
-#include "auth/vault/base64url.h"
+#include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 
 void browser_session_format(struct buf *out, const char *user,

@@ -8,7 +8,7 @@
 #include <openssl/param_build.h>
 #include <openssl/rand.h>
 
-#include "auth/vault/base64url.h"
+#include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 
 enum { TOKEN_ID_SIZE = 16, DER_SIGNATURE_MAX = 72 };

@@ -5,7 +5,7 @@
 
 #include <openssl/sha.h>
 
-#include "auth/vault/base64url.h"
+#include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "lib/web/form.h"
 

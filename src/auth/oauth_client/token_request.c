@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include <curl/curl.h>
-#include <openssl/evp.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "lib/web/form.h"
 
@@ -80,13 +80,15 @@ static void append_basic_header(struct oauth_request *request,
 	const char *sent_user = is_encoded ? user : client->client_id;
 	const char *sent_password = is_encoded ? password : client->secret;
 	char *pair = xasprintf("%s:%s", sent_user, sent_password);
-	const size_t len = strlen(pair);
-	char *digits = xmalloc((len + 2) / 3 * 4 + 1);
+	AUTO_BUF encoded = buf_with_limit(SIZE_MAX);
+	const char *digits;
 
-	(void)EVP_EncodeBlock((uint8_t *)digits, (const uint8_t *)pair, (int)len);
+	base64_encode(&encoded, pair, strlen(pair));
+	digits = buf_text(&encoded);
+	if (digits == NULL)
+		abort_for_lack_of_memory();
 	buf_printf(&request->headers, "Authorization: Basic %s\n", digits);
 	remember_secret(request, digits);
-	free(digits);
 	free(pair);
 	curl_free(user);
 	curl_free(password);

@@ -7,6 +7,7 @@
 #include <openssl/err.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 
 enum {
@@ -28,12 +29,6 @@ struct jwks {
 	struct signature_key keys[JWKS_KEYS_MAX];
 };
 
-/* A decoded base64url value. */
-struct octets {
-	uint8_t *at; /* owned */
-	size_t len;
-};
-
 const struct jose_algorithm *jose_find_algorithm(const char *name, size_t len)
 {
 	static const struct jose_algorithm algorithms[] = {
@@ -49,28 +44,14 @@ const struct jose_algorithm *jose_find_algorithm(const char *name, size_t len)
 	return NULL;
 }
 
-static bool is_base64url(const char *text, size_t len)
+/* The result, which the caller closes, is empty if text is not base64url. */
+static struct buf decode_base64url(const char *text, size_t len)
 {
-	for (size_t i = 0; i < len; i++) {
-		const char c = text[i];
-		const bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-		const bool is_digit = c >= '0' && c <= '9';
+	struct buf bytes = buf_with_limit(SIZE_MAX);
 
-		if (!is_letter && !is_digit && c != '-' && c != '_')
-			return false;
-	}
-	return len > 0 && len % 4 != 1;
-}
-
-/* The result is empty if text is not base64url. */
-static struct octets decode_base64url(const char *text, size_t len)
-{
-	struct octets result = {NULL, 0};
-
-	if (!is_base64url(text, len) ||
-	    !cjose_base64url_decode(text, len, &result.at, &result.len, NULL))
-		return (struct octets){NULL, 0};
-	return result;
+	if (base64url_decode((struct bytes_view){(const uint8_t *)text, len}, &bytes) != ST_OK)
+		buf_reset(&bytes);
+	return bytes;
 }
 
 /* --- Keys ------------------------------------------------------------------------------------ */
@@ -81,7 +62,7 @@ static bool is_text(const json_t *value, const char *text)
 }
 
 /* Some providers pad key parameters, although RFC 7515 forbids it. */
-static struct octets decode_parameter(const json_t *jwk, const char *name)
+static struct buf decode_parameter(const json_t *jwk, const char *name)
 {
 	const char *text = json_opt_str(jwk, name);
 
@@ -90,24 +71,22 @@ static struct octets decode_parameter(const json_t *jwk, const char *name)
 
 static void import_rsa(const json_t *jwk, struct signature_key *key)
 {
-	const struct octets n = decode_parameter(jwk, "n");
-	const struct octets e = decode_parameter(jwk, "e");
+	AUTO_BUF n = decode_parameter(jwk, "n");
+	AUTO_BUF e = decode_parameter(jwk, "e");
 	uint32_t exponent = 0;
 	size_t zeros = 0;
 
-	while (zeros < n.len && n.at[zeros] == 0)
+	while (zeros < n.len && n.base[zeros] == 0)
 		zeros++;
 	for (size_t i = 0; i < e.len && e.len <= RSA_EXPONENT_BYTES_MAX; i++)
-		exponent = exponent << 8 | e.at[i];
+		exponent = exponent << 8 | e.base[i];
 	key->signature_len = n.len - zeros;
 	if (key->signature_len >= RSA_BYTES_MIN && key->signature_len <= RSA_BYTES_MAX &&
 	    exponent >= 3 && exponent % 2 == 1)
 		key->jwk = cjose_jwk_create_RSA_spec(
 		    &(cjose_jwk_rsa_keyspec){
-		        .n = n.at + zeros, .nlen = key->signature_len, .e = e.at, .elen = e.len},
+		        .n = n.base + zeros, .nlen = key->signature_len, .e = e.base, .elen = e.len},
 		    NULL);
-	free(n.at);
-	free(e.at);
 }
 
 static void import_ec(const json_t *jwk, struct signature_key *key)
@@ -119,8 +98,8 @@ static void import_ec(const json_t *jwk, struct signature_key *key)
 	} curves[] = {{"P-256", CJOSE_JWK_EC_P_256, 32},
 	              {"P-384", CJOSE_JWK_EC_P_384, 48},
 	              {"P-521", CJOSE_JWK_EC_P_521, 66}};
-	const struct octets x = decode_parameter(jwk, "x");
-	const struct octets y = decode_parameter(jwk, "y");
+	AUTO_BUF x = decode_parameter(jwk, "x");
+	AUTO_BUF y = decode_parameter(jwk, "y");
 
 	for (size_t i = 0; i < sizeof curves / sizeof curves[0]; i++) {
 		if (!is_text(json_object_get(jwk, "crv"), curves[i].name) || x.len == 0 ||
@@ -130,11 +109,9 @@ static void import_ec(const json_t *jwk, struct signature_key *key)
 		key->signature_len = 2 * curves[i].bytes;
 		key->jwk = cjose_jwk_create_EC_spec(
 		    &(cjose_jwk_ec_keyspec){
-		        .crv = curves[i].id, .x = x.at, .xlen = x.len, .y = y.at, .ylen = y.len},
+		        .crv = curves[i].id, .x = x.base, .xlen = x.len, .y = y.base, .ylen = y.len},
 		    NULL);
 	}
-	free(x.at);
-	free(y.at);
 }
 
 /* RFC 7517, 4.2 and 4.3. Anyone can sign with a key whose private part "d" has been published. */
@@ -208,13 +185,12 @@ size_t jwks_count(const struct jwks *set)
 
 static json_t *decode_object(const char *text, size_t len)
 {
-	const struct octets json = decode_base64url(text, len);
+	AUTO_BUF json = decode_base64url(text, len);
 	json_t *value = json.len == 0
 	                    ? NULL
-	                    : json_loadb((const char *)json.at, json.len,
+	                    : json_loadb((const char *)json.base, json.len,
 	                                 JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL, NULL);
 
-	free(json.at);
 	if (json_is_object(value))
 		return value;
 	json_decref(value);
@@ -226,7 +202,7 @@ bool jws_decode(struct bytes_view text, struct jws *ret)
 	const char *header = (const char *)text.at;
 	const char *first_dot;
 	const char *last_dot;
-	size_t signature_len;
+	AUTO_BUF signature = buf_with_limit(0);
 
 	*ret = (struct jws){.text = text};
 	if (text.len == 0 || text.len > JWS_BYTES_MAX)
@@ -235,10 +211,10 @@ bool jws_decode(struct bytes_view text, struct jws *ret)
 	last_dot = memrchr(header, '.', text.len);
 	if (first_dot == NULL || first_dot == last_dot)
 		return false;
-	signature_len = (size_t)(header + text.len - last_dot - 1);
-	if (!is_base64url(last_dot + 1, signature_len))
+	signature = decode_base64url(last_dot + 1, (size_t)(header + text.len - last_dot - 1));
+	if (signature.len == 0)
 		return false;
-	ret->signature_len = signature_len * 3 / 4;
+	ret->signature_len = signature.len;
 	ret->header = decode_object(header, (size_t)(first_dot - header));
 	ret->claims = decode_object(first_dot + 1, (size_t)(last_dot - first_dot - 1));
 	return ret->header != NULL && ret->claims != NULL;

@@ -2,7 +2,7 @@
 
 #include <openssl/rand.h>
 
-#include "auth/vault/base64url.h"
+#include "lib/base/base64.h"
 #include "lib/web/cookie.h"
 
 enum { HEADER_SIZE = 8 + 1 + sizeof(struct sign_in_secrets) }; /* expiry, for_client, secrets */

@@ -9,7 +9,7 @@
 #include "auth/upstream_oauth/discovery.h"
 #include "auth/upstream_oauth/grant_settings.h"
 #include "auth/upstream_oauth/registration.h"
-#include "auth/vault/base64url.h"
+#include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "lib/web/form.h"
 

@@ -7,7 +7,7 @@
 #include <openssl/hmac.h>
 #include <openssl/rand.h>
 
-#include "auth/vault/base64url.h"
+#include "lib/base/base64.h"
 
 enum { SALT_SIZE = 24, TAG_SIZE = 16, NONCE_SIZE = 12, ID_SIZE = 6 };
 

@@ -10,13 +10,12 @@
 #include <string.h>
 #include <strings.h>
 
-#include <openssl/evp.h>
-
 #include "auth/authorization_server/login.h"
 #include "gateway/auth/resource_server.h"
 #include "gateway/core/config.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
 #include "lib/http/forwarding.h"
@@ -181,23 +180,18 @@ const char *auth_find_syntax_error(const struct http_head *head)
 }
 
 /* Decode the HTTP Basic password (RFC 7617) into plain and return it. The user name is ignored. */
-static struct http_text get_password(const struct http_head *head,
-                                     unsigned char plain[BASIC_CREDENTIALS_MAX])
+static struct http_text get_password(const struct http_head *head, struct buf *plain)
 {
 	const struct http_text presented = get_credentials(head, "Basic ");
-	const unsigned char *colon;
-	int len;
+	const struct bytes_view digits = {(const uint8_t *)presented.at, presented.len};
+	const uint8_t *colon = NULL;
 
-	if (presented.len == 0 || presented.len / 4 * 3 > BASIC_CREDENTIALS_MAX)
-		return (struct http_text){"", 0};
-	len = EVP_DecodeBlock(plain, (const unsigned char *)presented.at, (int)presented.len);
-	/* EVP_DecodeBlock() includes the padding in the length. */
-	for (size_t i = presented.len; len > 0 && i > 0 && presented.at[i - 1] == '='; i--)
-		len--;
-	colon = len <= 0 ? NULL : memchr(plain, ':', (size_t)len);
+	if (digits.len > 0 && base64_decode(digits, plain) == ST_OK)
+		colon = memchr(plain->base, ':', plain->len);
 	if (colon == NULL)
 		return (struct http_text){"", 0};
-	return (struct http_text){(const char *)colon + 1, (size_t)(plain + len - colon - 1)};
+	return (struct http_text){(const char *)colon + 1,
+	                          (size_t)(plain->base + plain->len - colon - 1)};
 }
 
 /* A key that this node does not know may have just been created on another node. */
@@ -326,13 +320,13 @@ static enum auth_result admit_user(struct authentication *a)
 static enum auth_result check_credential(struct authentication *a, const struct http_head *head)
 {
 	struct http_text credential = get_credentials(head, "Bearer ");
-	unsigned char plain[BASIC_CREDENTIALS_MAX];
+	AUTO_BUF plain = buf_with_limit(BASIC_CREDENTIALS_MAX);
 	enum auth_result result;
 
 	if (a->gateway->config.oauth != NULL || a->gateway->config.account_url != NULL)
 		oauth_select_resource(a, &head->path);
 	if (credential.len == 0 && a->is_page)
-		credential = get_password(head, plain);
+		credential = get_password(head, &plain);
 	if (credential.len == 0 || has_several_authorizations(head))
 		return AUTH_BAD_TOKEN;
 	result = verify_credential(a, credential);

@@ -2,12 +2,12 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "gateway/call/call.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/core/digest.h"
+#include "lib/base/calendar.h"
 #include "mcp/footprint.h"
 
 enum {
@@ -17,13 +17,10 @@ enum {
 
 json_t *task_timestamp(int64_t wall_ms)
 {
-	const time_t seconds = (time_t)(wall_ms / 1000);
-	char text[40];
-	struct tm tm;
+	char text[TIMESTAMP_SIZE];
 
-	(void)gmtime_r(&seconds, &tm);
-	(void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm);
-	return json_sprintf("%s.%03dZ", text, (int)(wall_ms % 1000));
+	timestamp_format(wall_ms, text);
+	return json_string(text);
 }
 
 /* The ID does not reveal the session. */

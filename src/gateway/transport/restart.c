@@ -4,9 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <openssl/evp.h>
-
 #include "gateway/transport/response.h"
+#include "lib/base/base64.h"
 #include "mcp/jsonrpc.h"
 #include "upstream/provider/context.h"
 
@@ -19,15 +18,8 @@ enum {
 static void put_priming_event(struct buf *b, const struct restart *restart, int retry_ms,
                               uint32_t suffix)
 {
-	const struct bytes_view request = buf_view(&restart->body);
-	uint8_t *encoded;
-
 	buf_printf(b, "id: r-%016" PRIx64 "-", restart->owner);
-	encoded = buf_extend(b, (request.len + 2) / 3 * 4 + 1);
-	if (encoded == NULL)
-		return;
-	(void)EVP_EncodeBlock(encoded, request.at, (int)request.len);
-	b->len--; /* the NUL */
+	base64_encode(b, restart->body.base, restart->body.len);
 	buf_printf(b, "_%" PRIx32 "\n", suffix);
 	sse_append_event(b, NULL, retry_ms, (struct bytes_view){NULL, 0});
 }
@@ -54,7 +46,7 @@ bool restart_parse(const struct http_head *head, struct restart *ret)
 	const struct http_text *id = http_header(head, "last-event-id");
 	char owner[OWNER_DIGITS + 1] = "";
 	const char *suffix;
-	uint8_t *decoded;
+	struct bytes_view digits;
 	size_t len;
 
 	if (id == NULL || id->len <= PREFIX_LEN || memcmp(id->at, "r-", 2) != 0)
@@ -66,10 +58,8 @@ bool restart_parse(const struct http_head *head, struct restart *ret)
 	memcpy(owner, id->at + 2, OWNER_DIGITS);
 	ret->owner = strtoull(owner, NULL, 16);
 	buf_init(&ret->body, SIZE_MAX);
-	decoded = buf_extend(&ret->body, len / 4 * 3);
-	ret->active = decoded != NULL &&
-	              EVP_DecodeBlock(decoded, (const uint8_t *)id->at + PREFIX_LEN, (int)len) ==
-	                  (int)ret->body.len;
+	digits = (struct bytes_view){(const uint8_t *)id->at + PREFIX_LEN, len};
+	ret->active = base64_decode(digits, &ret->body) == ST_OK;
 	return ret->active;
 }
 

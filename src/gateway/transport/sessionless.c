@@ -11,8 +11,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include <openssl/evp.h>
-
 #include "gateway/access/access.h"
 #include "gateway/call/listeners.h"
 #include "gateway/catalog/resolve.h"
@@ -30,6 +28,7 @@
 #include "gateway/transport/subscriber.h"
 #include "gateway/transport/tasks.h"
 #include "lib/base/alloc.h"
+#include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "mcp/headers.h"
@@ -107,22 +106,16 @@ static bool header_equals_base64(const struct http_text *header, const char *tex
 {
 	static const char prefix[] = "=?base64?";
 	const size_t skip = sizeof prefix - 1;
-	uint8_t decoded[CATALOG_NAME_MAX + 3];
-	size_t len;
-	int n;
+	AUTO_BUF decoded = buf_with_limit(SIZE_MAX);
+	struct bytes_view digits;
 
 	if (header == NULL || text == NULL || header->len < skip + 2 ||
 	    memcmp(header->at, prefix, skip) != 0 ||
 	    memcmp(header->at + header->len - 2, "?=", 2) != 0)
 		return false;
-	len = header->len - skip - 2;
-	if (len % 4 != 0 || len / 4 * 3 > sizeof decoded)
-		return false;
-	n = EVP_DecodeBlock(decoded, (const uint8_t *)header->at + skip, (int)len);
-	/* EVP_DecodeBlock() includes padding in the length it returns. */
-	for (size_t i = len; n > 0 && i > 0 && header->at[skip + i - 1] == '='; i--)
-		n--;
-	return n >= 0 && (size_t)n == strlen(text) && memcmp(decoded, text, (size_t)n) == 0;
+	digits = (struct bytes_view){(const uint8_t *)header->at + skip, header->len - skip - 2};
+	return base64_decode(digits, &decoded) == ST_OK && buf_text(&decoded) != NULL &&
+	       decoded.len == strlen(text) && memcmp(decoded.base, text, decoded.len) == 0;
 }
 
 /* Check that the MCP headers, which proxies use for routing, match the body. Returns an error

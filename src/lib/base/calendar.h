@@ -1,13 +1,9 @@
-/* Conversion between Unix time and UTC calendar dates, without the C library's time zone state. */
+/* Conversion between Unix time and RFC 3339 timestamps in UTC. */
 #ifndef LIB_BASE_CALENDAR_H
 #define LIB_BASE_CALENDAR_H
 
 #include <stdbool.h>
 #include <stdint.h>
-
-/* Convert a non-negative number of days since 1970-01-01 to a Gregorian date. Months and days are
- * numbered from 1. */
-void date_from_days(int64_t days, int64_t *year, unsigned *month, unsigned *day);
 
 /* Size of "2026-01-31T23:59:59.999Z", including the NUL. */
 enum { TIMESTAMP_SIZE = 25 };

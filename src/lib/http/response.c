@@ -2,8 +2,8 @@
 
 #include <assert.h>
 #include <string.h>
+#include <time.h>
 
-#include "lib/base/calendar.h"
 #include "lib/http/head.h"
 
 const char *http_reason_phrase(unsigned code)
@@ -53,21 +53,13 @@ const char *http_reason_phrase(unsigned code)
 /* Append the Date header (RFC 9110, section 5.6.7) if wall_s is set. */
 static void append_date(struct buf *b, int64_t wall_s)
 {
-	static const char *const weekdays[] = {"Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"};
-	static const char *const months[] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
-	                                     "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
-	const int64_t days = wall_s / 86400;
-	const unsigned second = (unsigned)(wall_s % 86400);
-	int64_t year;
-	unsigned month;
-	unsigned day;
+	const time_t seconds = wall_s;
+	char date[64];
+	struct tm utc;
 
-	if (wall_s <= 0)
-		return;
-	date_from_days(days, &year, &month, &day);
-	buf_printf(b, "Date: %s, %02u %s %lld %02u:%02u:%02u GMT\r\n", weekdays[days % 7], day,
-	           months[month - 1], (long long)year, second / 3600, second / 60 % 60,
-	           second % 60);
+	/* The names are English, because the program never leaves the C locale. */
+	if (wall_s > 0 && gmtime_r(&seconds, &utc) != NULL)
+		buf_bytes(b, date, strftime(date, sizeof date, "Date: %a, %d %b %Y %T GMT\r\n", &utc));
 }
 
 bool http_status_forbids_body(unsigned code)

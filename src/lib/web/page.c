@@ -2,9 +2,9 @@
 
 #include <stdio.h>
 
-#include <openssl/evp.h>
 #include <openssl/sha.h>
 
+#include "lib/base/base64.h"
 #include "lib/base/url.h"
 #include "lib/web/html.h"
 
@@ -108,13 +108,10 @@ void page_end(struct buf *html)
 void page_security_policy(struct buf *header)
 {
 	unsigned char digest[SHA256_DIGEST_LENGTH] = {0};
-	unsigned char encoded[2 * SHA256_DIGEST_LENGTH];
 
 	/* If hashing fails, the page loses its style and nothing else. */
 	(void)SHA256((const unsigned char *)style, sizeof style - 1, digest);
-	(void)EVP_EncodeBlock(encoded, digest, sizeof digest);
-	buf_printf(header,
-	           "default-src 'none'; style-src 'sha256-%s'; img-src data:; base-uri 'none'; "
-	           "frame-ancestors 'none'",
-	           (const char *)encoded);
+	buf_printf(header, "default-src 'none'; style-src 'sha256-");
+	base64_encode(header, digest, sizeof digest);
+	buf_printf(header, "'; img-src data:; base-uri 'none'; frame-ancestors 'none'");
 }

@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/text.h"
 #include "lib/base/url.h"
+#include "lib/base/utf8.h"
 #include "lib/os/path_io.h"
 #include "mcp/payload.h"
 #include "mcp/protocol.h"
@@ -255,17 +256,6 @@ static bool read_code_unit(const char *text, size_t len, uint32_t *ret)
 	return strspn(digits, "0123456789abcdefABCDEF") == 4;
 }
 
-static size_t encode_utf8(uint32_t code, char ret[4])
-{
-	static const uint8_t lead[] = {0, 0xc0, 0xe0, 0xf0};
-	const size_t extra = (size_t)(code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-
-	for (size_t i = extra; i > 0; i--, code >>= 6)
-		ret[i] = (char)(0x80 | (code & 0x3f));
-	ret[0] = (char)(lead[extra] | code);
-	return extra + 1;
-}
-
 /* Decode the JSON escape (RFC 8259, 7) or single byte at the start of text into *ret_len bytes at
  * ret, and return the number of bytes consumed, which is never less. An escape that is cut off by
  * the end of text decodes to nothing. */
@@ -293,10 +283,11 @@ static size_t unescape_next(const char *text, size_t len, char *ret, size_t *ret
 		return 2;
 	}
 	if (code >> 10 == 0x36 && read_code_unit(text + 6, len - 6, &low) && low >> 10 == 0x37) {
-		*ret_len = encode_utf8(0x10000 + ((code & 0x3ff) << 10) + (low & 0x3ff), ret);
+		code = 0x10000 + ((code & 0x3ff) << 10) + (low & 0x3ff);
+		*ret_len = utf8_write((uint8_t *)ret, code);
 		return 12;
 	}
-	*ret_len = encode_utf8(code, ret);
+	*ret_len = utf8_write((uint8_t *)ret, code);
 	return 6;
 }
 

@@ -5,7 +5,7 @@
 #include <curl/curl.h>
 #include <openssl/crypto.h>
 
-#include "auth/vault/base64url.h"
+#include "lib/base/base64.h"
 #include "lib/web/form.h"
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/sign_in/sign_in.h"

@@ -2,10 +2,10 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "lib/base/base64.h"
 #include "testing.h"
 
 #include "auth/identity/signer.h"
-#include "auth/vault/base64url.h"
 
 #define ISSUER "https://mcp.example.com"
 

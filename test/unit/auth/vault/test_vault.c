@@ -1,9 +1,9 @@
 /* Key files, sealed values and the rows of personal secrets. */
 #include <stdint.h>
 
+#include "lib/base/base64.h"
 #include "testing.h"
 
-#include "auth/vault/base64url.h"
 #include "auth/vault/personal_secret.h"
 #include "lib/base/json_text.h"
 

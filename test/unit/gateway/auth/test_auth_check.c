@@ -9,7 +9,6 @@
 
 #include "auth/authorization_server/login.h"
 #include "auth/identity/tables.h"
-#include "auth/vault/base64url.h"
 #include "gateway/access/access.h"
 #include "gateway/access/lost_access.h"
 #include "gateway/auth/auth.h"
@@ -17,6 +16,7 @@
 #include "gateway/auth/resource_server.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/base64.h"
 #include "testing.h"
 
 enum { NOW_MS = 1000000, MIRRORS_MAX = 8, HEAD_MAX = 4096 };
