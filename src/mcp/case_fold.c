@@ -4,7 +4,8 @@
 
 uint32_t case_fold(uint32_t code)
 {
-	/* These fold to a duplicate of themselves, to which no case mapping leads (CaseFolding.txt). */
+	/* These fold to a duplicate of themselves, to which no case mapping leads
+	 * (CaseFolding.txt). */
 	switch (code) {
 	case 0x1fd3:
 		return 0x390;

@@ -83,10 +83,12 @@ static void import_rsa(const json_t *jwk, struct signature_key *key)
 	key->signature_len = n.len - zeros;
 	if (key->signature_len >= RSA_BYTES_MIN && key->signature_len <= RSA_BYTES_MAX &&
 	    exponent >= 3 && exponent % 2 == 1)
-		key->jwk = cjose_jwk_create_RSA_spec(
-		    &(cjose_jwk_rsa_keyspec){
-		        .n = n.base + zeros, .nlen = key->signature_len, .e = e.base, .elen = e.len},
-		    NULL);
+		key->jwk =
+		    cjose_jwk_create_RSA_spec(&(cjose_jwk_rsa_keyspec){.n = n.base + zeros,
+		                                                       .nlen = key->signature_len,
+		                                                       .e = e.base,
+		                                                       .elen = e.len},
+		                              NULL);
 }
 
 static void import_ec(const json_t *jwk, struct signature_key *key)
@@ -107,10 +109,12 @@ static void import_ec(const json_t *jwk, struct signature_key *key)
 			continue;
 		key->curve = curves[i].name;
 		key->signature_len = 2 * curves[i].bytes;
-		key->jwk = cjose_jwk_create_EC_spec(
-		    &(cjose_jwk_ec_keyspec){
-		        .crv = curves[i].id, .x = x.base, .xlen = x.len, .y = y.base, .ylen = y.len},
-		    NULL);
+		key->jwk = cjose_jwk_create_EC_spec(&(cjose_jwk_ec_keyspec){.crv = curves[i].id,
+		                                                            .x = x.base,
+		                                                            .xlen = x.len,
+		                                                            .y = y.base,
+		                                                            .ylen = y.len},
+		                                    NULL);
 	}
 }
 

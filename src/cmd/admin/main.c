@@ -23,6 +23,7 @@
 #include "node/cli/cli.h"
 #include "node/cli/help.h"
 #include "node/cli/status.h"
+#include "node/cli/terminal.h"
 #include "node/feature/feature.h"
 #include "node/features.h"
 #include "upstream/sandbox/probe.h"
@@ -72,7 +73,7 @@ static int watch_status(struct cli *c, bool json)
 
 	while (!ferror(stdout)) {
 		if (!json && cli_use_color(stdout))
-			(void)printf("\x1b[H\x1b[2J");
+			(void)printf("%sH%s2J", terminal_csi(), terminal_csi());
 		(void)print_status(c, json);
 		if (!json && !cli_use_color(stdout))
 			(void)printf("\n");

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "erlang/term/term.h"
+#include "lib/base/alloc.h"
 #include "lib/base/arena.h"
 #include "lib/base/json.h"
 #include "lib/base/json_text.h"
@@ -184,22 +185,22 @@ static bool completes_immediately(const char *function)
 }
 
 /* Print the reason for a rejection to stderr, wrapped if that is a terminal. */
-static void print_rejection(const char *reason)
+static void print_rejection(const char *reply)
 {
-	struct buf b;
+	static const char label[] = "refused:";
+	AUTO_BUF b = buf_with_limit(REASON_MAX);
 	const struct formatter p = {NULL, &b, false};
-	/* A failed quorum check gives its counts first, and then has the label itself. */
-	const char *label = strstr(reason, "; refused: ") == NULL ? "refused:" : "";
+	char *reason;
 
 	if (!isatty(STDERR_FILENO)) {
-		(void)fprintf(stderr, "%s%s%s", label, label[0] == '\0' ? "" : " ", reason);
+		(void)fprintf(stderr, "%s %s", label, reply);
 		return;
 	}
-	buf_init(&b, REASON_MAX);
+	reason = xstrndup(reply, strcspn(reply, "\n"));
 	buf_printf(&b, "%s", label);
-	format_wrapped(&p, reason, (int)strlen(label), label[0] != '\0');
+	format_wrapped(&p, reason, (int)strlen(label), 1);
 	(void)fwrite(b.base, 1, b.len, stderr);
-	buf_close(&b);
+	free(reason);
 }
 
 static int submit_command(struct cli *c, const char *const *args, size_t n)

@@ -9,6 +9,7 @@
 #include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
+#include "node/cli/terminal.h"
 #include "replication/cluster/remedies.h"
 
 enum {
@@ -260,7 +261,9 @@ static void print_line(struct buf *line, bool terminal)
 {
 	const char *shown = buf_text(line);
 
-	(void)printf(terminal ? "\r\x1b[K%s" : "%s\n", shown == NULL ? "" : shown);
+	if (terminal)
+		(void)printf("%sG%sK", terminal_csi(), terminal_csi());
+	(void)printf(terminal ? "%s" : "%s\n", shown == NULL ? "" : shown);
 	(void)fflush(stdout);
 }
 

@@ -213,7 +213,9 @@ static void print_heading(struct formatter *p, const char *name, json_t *by_node
 		versions_differ = versions_differ || (first != NULL && strcmp(first, version) != 0);
 		first = version;
 	}
-	buf_printf(p->out, "%s%s%s:", name, first == NULL ? "" : " ", first == NULL ? "" : first);
+	buf_printf(p->out, "%s%s", name, first == NULL ? "" : " ");
+	printable_text(p->out, first == NULL ? "" : first);
+	buf_printf(p->out, ":");
 	print_entry_counts(p->out, u);
 	buf_printf(p->out, "\n");
 	if (json_get_int(u, "conflicts") > 0)
@@ -223,7 +225,7 @@ static void print_heading(struct formatter *p, const char *name, json_t *by_node
 	if (versions_differ)
 		format_wrapped(p,
 		               "  Versions differ between nodes, so clients may see different "
-		               "tools on each. Pin the version in the command.\n",
+		               "tools on each. Pin the version in the command.",
 		               2, 0);
 }
 

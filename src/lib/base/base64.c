@@ -52,7 +52,7 @@ static enum status decode(struct bytes_view text, struct buf *out, enum alphabet
 		replace_digit(digits, unpadded, '-', '+');
 		replace_digit(digits, unpadded, '_', '/');
 		/* OpenSSL tolerates white space and stray bits; the round trip does not. */
-		if (EVP_DecodeBlock(bytes, digits, (int)roundup(len, 4)) < 0 ||
+		if (EVP_DecodeBlock(bytes, digits, (int)(len + 3) / 4 * 4) < 0 ||
 		    encode_block(bytes, unpadded * 3 / 4, alphabet, digits) != len ||
 		    memcmp(digits, text.at + at, len) != 0)
 			return ST_MALFORMED;

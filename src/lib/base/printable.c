@@ -116,6 +116,27 @@ void printable_ascii(struct buf *b, const char *text)
 	append_escaped(b, text, STYLE_ASCII);
 }
 
+void printable_lines(struct buf *b, struct bytes_view text)
+{
+	const uint8_t *at = text.at;
+	const uint8_t *end = at + text.len;
+
+	while ((at = append_safe_ascii(b, at, end)) < end) {
+		uint32_t code = *at;
+		const size_t n = utf8_read(at, (size_t)(end - at), &code);
+		const bool ends_line =
+		    code == '\n' || (code == '\r' && end - at > 1 && at[1] == '\n');
+
+		if (n > 0 && (ends_line || code == '\t' || !printable_is_control(code)))
+			buf_bytes(b, at, n);
+		else if (n == 0 || code < ' ') /* which JSON cannot contain */
+			buf_printf(b, "\\x%02x", code);
+		else
+			append_unicode_escape(b, code);
+		at += n == 0 ? 1 : n;
+	}
+}
+
 void printable_json(struct buf *b, const char *text)
 {
 	buf_u8(b, '"');

@@ -19,6 +19,9 @@ void printable_text(struct buf *b, const char *text);
 /* Like printable_text(), but escape everything outside ASCII. For names that an operator approves,
  * where a letter of another script could pass for a Latin one. */
 void printable_ascii(struct buf *b, const char *text);
+/* Append lines of text to b, escaping only control characters and invalid UTF-8 bytes. Tabs and
+ * line endings are kept, and JSON keeps its value. */
+void printable_lines(struct buf *b, struct bytes_view text);
 /* Append text to b as a quoted JSON string, replacing invalid UTF-8 bytes with U+FFFD. Intended for
  * log lines, which are latency-sensitive and may be shown on a terminal: jansson takes more than
  * twice as long and does not escape U+009B. For all other JSON, use lib/base/json_text.h. */

@@ -59,7 +59,8 @@ static void append_date(struct buf *b, int64_t wall_s)
 
 	/* The names are English, because the program never leaves the C locale. */
 	if (wall_s > 0 && gmtime_r(&seconds, &utc) != NULL)
-		buf_bytes(b, date, strftime(date, sizeof date, "Date: %a, %d %b %Y %T GMT\r\n", &utc));
+		buf_bytes(b, date,
+		          strftime(date, sizeof date, "Date: %a, %d %b %Y %T GMT\r\n", &utc));
 }
 
 bool http_status_forbids_body(unsigned code)

@@ -20,6 +20,7 @@
 #include "node/cli/service.h"
 #include "node/cli/settings_file.h"
 #include "node/cli/start_settings.h"
+#include "node/cli/terminal.h"
 
 enum {
 	LOOKUP_TIMEOUT_MS = 1000, /* for the local host name, which should resolve locally */
@@ -627,10 +628,12 @@ int cli_main(struct cli *c, int argc, char **argv)
 		i += consumed;
 	}
 	cmd = i < argc ? cli_find_command(c->help, argv[i], NULL) : NULL;
-	if (cmd != NULL) {
+	if (cmd != NULL)
 		c->command = argv[i];
+	if (cmd == NULL || !has_fixed_output(c)) /* Erlang's terms have escapes of their own */
+		terminal_protect();
+	if (cmd != NULL)
 		return run_command(c, cmd, argc - i - 1, argv + i + 1);
-	}
 	if (i < argc)
 		cli_report_unknown_command(c->help, argv[i], NULL);
 	else

@@ -3,7 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/printable.h"
 #include "lib/base/text.h"
+#include "node/cli/terminal.h"
 
 const char *format_duration_ms(double ms, char *ret, size_t cap)
 {
@@ -46,14 +48,18 @@ const char *format_duration_field(const json_t *j, const char *key, char *ret, s
 void format_colored(const struct formatter *p, const char *code, const char *s)
 {
 	if (p->color)
-		buf_printf(p->out, "\x1b[%sm%s\x1b[0m", code, s);
+		buf_printf(p->out, "%s%sm%s%s0m", terminal_csi(), code, s, terminal_csi());
 	else
 		buf_printf(p->out, "%s", s);
 }
 
 void format_wrapped(const struct formatter *p, const char *s, int indent, int used)
 {
-	text_wrap(p->out, s, FORMAT_WIDTH, indent, used);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	printable_text(&text, s);
+	if (buf_text(&text) != NULL)
+		text_wrap(p->out, buf_text(&text), FORMAT_WIDTH, indent, used);
 }
 
 const char *format_state_color(const char *state)

@@ -35,8 +35,8 @@ void format_colored(const struct formatter *p, const char *code, const char *s);
 /* Return the SGR color code for a node state, such as green for "serving" or red for "fenced". */
 const char *format_state_color(const char *state);
 
-/* Append s, word-wrapped to 80 columns, with each line indented by indent spaces. used is the
- * number of columns already occupied on the first line. */
+/* Append s, escaped and word-wrapped to 80 columns, with each line indented by indent spaces. used
+ * is the number of columns already occupied on the first line. */
 void format_wrapped(const struct formatter *p, const char *s, int indent, int used);
 
 #endif

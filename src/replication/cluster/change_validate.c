@@ -88,7 +88,7 @@ static bool check_quorum_after(struct validation *v, const char *label, uint64_t
 		    v, "ERLMCP_QUORUM_SIZE=%u requires more voters than the cluster would have",
 		    v->c->config.quorum_size);
 	else
-		append_message(v, "refused: the cluster would stop serving");
+		append_message(v, "the cluster would stop serving");
 	return false;
 }
 

@@ -49,6 +49,8 @@ TEST(values_that_decoders_disagree_on_are_rejected)
 	expect("{}", "{'x':[{'repo':1,'Repo':2}]}", "only in case");
 	expect("{}", "{'ski':1,'\\u017f\\u212a\\u0130':2}", "only in case");
 	expect("{}", "{'\\u03c2\\u0101\\u00df':1,'\\u03a3\\u0100\\u1e9e':2}", "only in case");
+	expect("{}", "{'\\u0390\\u03b0\\ufb05i':1,'\\u1fd3\\u1fe3\\ufb06\\u0131':2}",
+	       "only in case");
 	expect("{}", "{'a\\u0000':1}", "NUL");
 	expect("{}", "{'a':[[],'prod\\u0000-test']}", "NUL");
 	expect("{}", "{'a\\ud800':1}", "surrogate");

@@ -7,6 +7,7 @@
 #include "cmd/admin/timeline/incident.h"
 #include "lib/base/json_text.h"
 #include "node/cli/format.h"
+#include "node/cli/terminal.h"
 
 enum {
 	TIMESTAMP_MAX = 32,
@@ -86,10 +87,10 @@ static void print_event(const struct incident *s, const struct incident_event *e
 	(void)snprintf(error, sizeof error, "[%zu]", e->node + 1);
 	buf_printf(p->out, "%-4s", error);
 	if (p->color)
-		buf_printf(p->out, "\x1b[%sm", event_color(e));
+		buf_printf(p->out, "%s%sm", terminal_csi(), event_color(e));
 	format_wrapped(p, buf_text(&desc) == NULL ? "(too long)" : buf_text(&desc), INDENT, 1);
 	if (p->color)
-		buf_printf(p->out, "\x1b[0m");
+		buf_printf(p->out, "%s0m", terminal_csi());
 }
 
 static void print_events(const struct incident *s, const struct formatter *p)

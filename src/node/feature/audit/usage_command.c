@@ -10,6 +10,7 @@
 #include "lib/os/thread.h"
 #include "node/cli/cli.h"
 #include "node/cli/node_lines.h"
+#include "node/cli/terminal.h"
 #include "node/feature/audit/query.h"
 #include "node/feature/audit/scope.h"
 #include "node/feature/audit/search.h"
@@ -106,7 +107,9 @@ static void print_progress(struct usage_report *report, const json_t *node)
 	report->progress_us = now_us;
 	(void)fprintf(stderr, "Read %lld records; %s is at %.10s%s", report->records,
 	              json_get_str(node, "node"), json_get_str(node, "oldest"),
-	              is_terminal ? "\033[K\r" : "\n");
+	              is_terminal ? "" : "\n");
+	if (is_terminal)
+		(void)fprintf(stderr, "%sK%sG", terminal_csi(), terminal_csi());
 }
 
 /* Return a member's response as a new object, or NULL if there is no valid one. */
@@ -291,7 +294,7 @@ static int run_report(struct usage_report *report)
 	for (size_t i = 0; i < json_array_size(report->scope.members); i++)
 		read_member(report, json_array_get(report->scope.members, i));
 	if (isatty(STDERR_FILENO))
-		(void)fputs("\033[K", stderr); /* erase the progress */
+		(void)fprintf(stderr, "%sK", terminal_csi()); /* erase the progress */
 	responded = json_array_size(report->nodes) > 0;
 	if (responded && report->sums.n == 0)
 		code = audit_scope_check_names(&report->scope, report->cli);

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/printable.h"
 #include "node/feature/keys/directory.h"
 
 enum {
@@ -111,22 +112,12 @@ static void format_status(const json_t *row, char ret[CELL_MAX])
 	(void)snprintf(ret, CELL_MAX, "%s", status);
 }
 
-/* A client chooses its own name, which must not control the operator's terminal. */
-static void replace_control_characters(char *text)
-{
-	for (unsigned char *at = (unsigned char *)text; *at != '\0'; at++) {
-		if (at[0] == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0)
-			at[0] = at[1] = '?';
-		if (*at < ' ' || *at == 0x7f)
-			*at = '?';
-	}
-}
-
 static void format_cell(const json_t *row, const char *field, char ret[CELL_MAX])
 {
 	const json_t *value = json_object_get(row, field);
 	const time_t seconds = (time_t)(json_integer_value(value) / 1000);
 	const char *placeholder = json_is_integer(value) ? "never" : "-";
+	AUTO_BUF escaped = buf_with_limit(SIZE_MAX);
 	const json_t *item;
 	struct tm utc;
 	size_t len = 0;
@@ -145,7 +136,8 @@ static void format_cell(const json_t *row, const char *field, char ret[CELL_MAX]
 			len += (size_t)snprintf(ret + len, CELL_MAX - len, "%s%s", i > 0 ? "," : "",
 			                        json_string_value(item));
 	}
-	replace_control_characters(ret);
+	printable_text(&escaped, ret);
+	(void)snprintf(ret, CELL_MAX, "%s", buf_text(&escaped) == NULL ? "" : buf_text(&escaped));
 }
 
 /* Print one row, or the headings if row is NULL. */

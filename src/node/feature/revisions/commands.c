@@ -318,8 +318,11 @@ static int print_result(const struct command *command, const json_t *result, boo
 	if (exit_codes[outcome] == CLI_OK || outcome == CHANGE_UNKNOWN)
 		print_report(result);
 	if (exit_codes[outcome] != CLI_OK) {
+		AUTO_BUF error = buf_with_limit(SIZE_MAX);
+
+		printable_text(&error, json_get_str(result, "error"));
 		(void)fprintf(stderr, "%s: %s: %s\n%s%s", command->cli->program,
-		              command->cli->command, json_get_str(result, "error"),
+		              command->cli->command, buf_text(&error),
 		              json_get_str(result, "missed"),
 		              describe_effect_of_failure(outcome, is_change));
 		return exit_codes[outcome];

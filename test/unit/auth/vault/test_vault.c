@@ -67,6 +67,26 @@ TEST(test_base64url_is_canonical)
 		assert_int_equal(base64url_decode(view(invalid[i]), &plain), ST_MALFORMED);
 }
 
+TEST(test_base64_is_padded_and_canonical_at_every_length)
+{
+	static const char *const invalid[] = {"QQ", "QQ=", "QR==", "====", "-_8=", "QQ==QQ=="};
+	uint8_t bytes[400];
+
+	for (size_t len = 1; len <= sizeof bytes; len++) {
+		AUTO_BUF text = buf_with_limit(SIZE_MAX);
+		AUTO_BUF decoded = buf_with_limit(len);
+
+		bytes[len - 1] = (uint8_t)(len * 251);
+		base64_encode(&text, bytes, len);
+		assert_int_equal(text.len, (len + 2) / 3 * 4);
+		assert_int_equal(base64_decode(buf_view(&text), &decoded), ST_OK);
+		assert_int_equal(decoded.len, len);
+		assert_memory_equal(decoded.base, bytes, len);
+	}
+	for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
+		assert_int_equal(base64_decode(view(invalid[i]), &plain), ST_MALFORMED);
+}
+
 static enum status unseal(const struct keyring *keyring, const char *const *binding)
 {
 	return keyring_unseal(keyring, binding, buf_view(&sealed), &plain);

@@ -47,7 +47,7 @@ TEST(removal_that_loses_quorum_is_rejected_with_counts)
 	assert_int_equal(validate_plan(PLAN_LEAVE, "erlmcp@b"), ST_REFUSED);
 	assert_string_equal(result.text,
 	                    "2 of 3 voters are up, quorum is 2; after the removal of erlmcp@b: 1 "
-	                    "of 2 up, quorum is 2; refused: the cluster would stop serving");
+	                    "of 2 up, quorum is 2; the cluster would stop serving");
 	assert_int_equal(validate_plan(PLAN_DEMOTE, "erlmcp@b"), ST_REFUSED);
 	assert_int_equal(validate_plan(PLAN_LEAVE, "erlmcp@c"), ST_OK);
 	assert_string_equal(
