@@ -3,8 +3,8 @@
 #include <ctype.h>
 #include <math.h>
 #include <string.h>
-#include <time.h>
 
+#include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
 #include "mcp/payload.h"
 #include "mcp/schema_portable.h"
@@ -108,14 +108,6 @@ static int two_digits(const char *text)
 	return (text[0] - '0') * 10 + text[1] - '0';
 }
 
-static bool is_valid_date(int year, int month, int day)
-{
-	struct tm date = {.tm_year = year - 1900, .tm_mon = month - 1, .tm_mday = day};
-
-	(void)timegm(&date); /* moves a day that does not exist into another month */
-	return date.tm_mon == month - 1 && date.tm_mday == day;
-}
-
 /* RFC 3339, 5.6, without leap seconds or lowercase letters. */
 static bool is_timestamp(const json_t *value)
 {
@@ -125,8 +117,8 @@ static bool is_timestamp(const json_t *value)
 
 	if (text == NULL || strlen(text) != json_string_length(value) ||
 	    !starts_with_shape(text, shape) ||
-	    !is_valid_date(two_digits(text) * 100 + two_digits(text + 2), two_digits(text + 5),
-	                   two_digits(text + 8)) ||
+	    !date_exists(two_digits(text) * 100 + two_digits(text + 2), two_digits(text + 5),
+	                 two_digits(text + 8)) ||
 	    two_digits(text + 11) > 23 || two_digits(text + 14) > 59 || two_digits(text + 17) > 59)
 		return false;
 	zone = text + sizeof shape - 1;

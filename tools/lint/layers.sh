@@ -66,8 +66,8 @@ BEGIN {
 	uses_libuv = "^(lib/(os|net|http/io|control)|erlang/(epmd|net))$"
 	io_header = "^<(sys/(socket|epoll|timerfd|time|un|stat|file|wait)|netinet/.*|arpa/.*|unistd|" \
 		"fcntl|pthread|signal|poll|netdb|dirent|syslog|time)[.]h>$"
-	# The entry points of the simulator, and address parsing, which needs the socket types.
-	exempt = "^(sim/(main|run|lin/lin_main)|src/lib/base/address)[.][ch]$"
+	# The entry points of the simulator, and the parsing of addresses and dates, which needs their types.
+	exempt = "^(sim/(main|run|lin/lin_main)|src/lib/base/(address|calendar))[.][ch]$"
 }
 function report(text) {
 	print FILENAME ":" FNR ": " text

@@ -1,5 +1,6 @@
 #include "auth/resource_server/jose.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -42,6 +43,15 @@ const struct jose_algorithm *jose_find_algorithm(const char *name, size_t len)
 			return &algorithms[i];
 	}
 	return NULL;
+}
+
+static bool is_base64url(const char *text, size_t len)
+{
+	for (size_t i = 0; i < len; i++) {
+		if (!isalnum((unsigned char)text[i]) && text[i] != '-' && text[i] != '_')
+			return false;
+	}
+	return len > 0 && len % 4 != 1;
 }
 
 /* The result, which the caller closes, is empty if text is not base64url. */
@@ -206,7 +216,7 @@ bool jws_decode(struct bytes_view text, struct jws *ret)
 	const char *header = (const char *)text.at;
 	const char *first_dot;
 	const char *last_dot;
-	AUTO_BUF signature = buf_with_limit(0);
+	size_t signature_len;
 
 	*ret = (struct jws){.text = text};
 	if (text.len == 0 || text.len > JWS_BYTES_MAX)
@@ -215,10 +225,10 @@ bool jws_decode(struct bytes_view text, struct jws *ret)
 	last_dot = memrchr(header, '.', text.len);
 	if (first_dot == NULL || first_dot == last_dot)
 		return false;
-	signature = decode_base64url(last_dot + 1, (size_t)(header + text.len - last_dot - 1));
-	if (signature.len == 0)
+	signature_len = (size_t)(header + text.len - last_dot - 1);
+	if (!is_base64url(last_dot + 1, signature_len)) /* cjose decodes the signature */
 		return false;
-	ret->signature_len = signature.len;
+	ret->signature_len = signature_len * 3 / 4;
 	ret->header = decode_object(header, (size_t)(first_dot - header));
 	ret->claims = decode_object(first_dot + 1, (size_t)(last_dot - first_dot - 1));
 	return ret->header != NULL && ret->claims != NULL;

@@ -32,3 +32,22 @@ bool timestamp_parse(const char *text, int64_t *ret_unix_ms)
 	timestamp_format(*ret_unix_ms, again);
 	return strcmp(text, again) == 0;
 }
+
+/* The names are English, because the program never leaves the C locale. */
+void http_date_append(struct buf *b, int64_t unix_s)
+{
+	const time_t seconds = unix_s;
+	char date[64];
+	struct tm utc;
+
+	if (gmtime_r(&seconds, &utc) != NULL)
+		buf_bytes(b, date, strftime(date, sizeof date, "%a, %d %b %Y %T GMT", &utc));
+}
+
+bool date_exists(int year, int month, int day)
+{
+	struct tm date = {.tm_year = year - 1900, .tm_mon = month - 1, .tm_mday = day};
+
+	(void)timegm(&date); /* moves a day that does not exist into another month */
+	return date.tm_mon == month - 1 && date.tm_mday == day;
+}

@@ -2,8 +2,8 @@
 
 #include <assert.h>
 #include <string.h>
-#include <time.h>
 
+#include "lib/base/calendar.h"
 #include "lib/http/head.h"
 
 const char *http_reason_phrase(unsigned code)
@@ -53,14 +53,11 @@ const char *http_reason_phrase(unsigned code)
 /* Append the Date header (RFC 9110, section 5.6.7) if wall_s is set. */
 static void append_date(struct buf *b, int64_t wall_s)
 {
-	const time_t seconds = wall_s;
-	char date[64];
-	struct tm utc;
-
-	/* The names are English, because the program never leaves the C locale. */
-	if (wall_s > 0 && gmtime_r(&seconds, &utc) != NULL)
-		buf_bytes(b, date,
-		          strftime(date, sizeof date, "Date: %a, %d %b %Y %T GMT\r\n", &utc));
+	if (wall_s <= 0)
+		return;
+	buf_printf(b, "Date: ");
+	http_date_append(b, wall_s);
+	buf_printf(b, "\r\n");
 }
 
 bool http_status_forbids_body(unsigned code)
