@@ -94,11 +94,12 @@ static void add_table_limits(struct tables *tables, struct limit_list *l)
 	for (size_t i = 0; i < tables->n_tables; i++) {
 		const struct table *table = tables->usage[i].table;
 		const struct table_usage *usage = tables_usage(tables, table);
+		const uint32_t version = store_version(state_store(tables->state));
 
 		add_limit(l, usage->rows.name, (double)usage->rows.stored, (double)table->rows_max,
 		          usage->rows.refusals);
 		add_limit(l, usage->bytes.name, (double)usage->bytes.stored,
-		          (double)table->bytes_max, usage->bytes.refusals);
+		          (double)table_bytes_max(table, version), usage->bytes.refusals);
 	}
 	add_limit(l, "table_writes", NAN, TABLE_PUTS_MAX, tables->put_refusals);
 	add_limit(l, "principal_table_writes", NAN, TABLE_USER_PUTS_MAX, tables->user_put_refusals);

@@ -185,7 +185,8 @@ static enum store_result check_put_limits(const struct store *s, const struct co
 	if (grow <= shrink)
 		return RESULT_OK;
 	if (is_exempt(s, cmd, grow - shrink) &&
-	    session_bytes(slot->session) + grow - shrink <= SESSION_BYTES_MAX)
+	    session_bytes(slot->session) + grow - shrink <=
+	        (s->version >= STATE_VERSION_0_11 ? TABLES_BYTES_MAX : SESSION_BYTES_MAX))
 		return RESULT_OK;
 	if (session_bytes(slot->session) + grow - shrink > s->limits.session_bytes)
 		return RESULT_SESSION_LIMIT;

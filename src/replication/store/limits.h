@@ -26,6 +26,8 @@ enum {
 	SESSION_BYTES_DEFAULT = 32 * 1024 * 1024,
 	/* upper bound of the session quota; several sessions may share a snapshot chunk */
 	SESSION_BYTES_MAX = 128 * 1024 * 1024,
+	/* Quota of tables_session() from STATE_VERSION_0_11 on. Before, it is SESSION_BYTES_MAX. */
+	TABLES_BYTES_MAX = 256 * 1024 * 1024,
 	SESSION_OVERHEAD = 128, /* bytes charged per session, in addition to its data */
 	ENTRY_OVERHEAD = 64,    /* bytes charged per key, in addition to its data */
 	/* results cached in each deduplication table (by origin, and by request ID) */

@@ -134,8 +134,13 @@ static enum status decode_header(const struct session_id *id, struct cursor *c, 
 	return ST_OK;
 }
 
+static size_t bytes_max_of(const struct session *session)
+{
+	return is_tables_session(&session->object.id) ? TABLES_BYTES_MAX : SESSION_BYTES_MAX;
+}
+
 /* Add a decoded key-value pair to a session that is being restored. Returns ST_MALFORMED if the key
- * is a duplicate, its length is invalid or the session exceeds SESSION_BYTES_MAX, or ST_NOMEM. */
+ * is a duplicate, its length is invalid or the session exceeds bytes_max_of(), or ST_NOMEM. */
 static enum status session_restore_key(struct session *session, const struct command_key *key,
                                        const struct value_view *value)
 {
@@ -157,7 +162,7 @@ static enum status session_restore_key(struct session *session, const struct com
 		return st;
 	}
 	session_set_key_expiry(session, entry, value->expires_ms);
-	return session->bytes > SESSION_BYTES_MAX ? ST_MALFORMED : ST_OK;
+	return session->bytes > bytes_max_of(session) ? ST_MALFORMED : ST_OK;
 }
 
 static enum status decode_key(struct cursor *c, struct chunk_reader *r, struct session *session)
@@ -222,7 +227,7 @@ static enum status decode_keys_and_parts(struct cursor *c, struct chunk_reader *
 		st = decode_part(c, r, session);
 	if (st != ST_OK)
 		return st;
-	return c->left != 0 || session_bytes(session) > SESSION_BYTES_MAX + SEQUENCE_BYTES_MAX
+	return c->left != 0 || session_bytes(session) > bytes_max_of(session) + SEQUENCE_BYTES_MAX
 	           ? ST_MALFORMED
 	           : ST_OK;
 }

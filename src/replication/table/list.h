@@ -13,9 +13,9 @@
 	X(provider_users, 10000, 8 << 20)    \
 	X(last_use, 20000, 2 << 20)          \
 	X(key_uses, 20000, 768 << 10)        \
-	X(logins, 20000, 20 << 20)           \
-	X(grants, 30000, 32 << 20)           \
-	X(revocations, 5000, 6 << 20)        \
+	X(logins, 20000, 48 << 20)           \
+	X(grants, 30000, 104 << 20)          \
+	X(revocations, 5000, 16 << 20)       \
 	X(upstream_clients, 4096, 2 << 20)   \
 	X(personal_secrets, 20000, 12 << 20) \
 	X(secrets_keys, 1000, 1 << 20)       \
@@ -30,5 +30,15 @@ TABLE_MAP(TABLE_DECLARATION)
 /* TABLES_MAX is the number of tables. */
 enum { TABLE_MAP(TABLE_POSITION) TABLES_MAX };
 #undef TABLE_POSITION
+
+enum { TABLE_FULL_SIZE = 128 };
+
+/* Return the limit on a table's bytes at a state version. Before STATE_VERSION_0_11, the tables of
+ * tokens have less than their bytes_max, because the session is smaller. */
+size_t table_bytes_max(const struct table *table, uint32_t state_version);
+
+/* Store the explanation of ST_LIMIT in ret, with the table's name and limits, and return ret. */
+const char *table_describe_full(const struct table *table, uint32_t state_version,
+                                char ret[TABLE_FULL_SIZE]);
 
 #endif

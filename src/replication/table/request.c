@@ -132,12 +132,15 @@ static size_t byte_limit_of_put(const struct operation *op, const struct table_r
                                 const struct session_view *session)
 {
 	const struct table *table = op->request.table;
+	const uint32_t version = store_version(state_store(op->tables->state));
+	const size_t total_max =
+	    version >= STATE_VERSION_0_11 ? TABLES_BYTES_MAX : SESSION_BYTES_MAX;
 	const bool is_refresh = (table == &logins_table || table == &grants_table) &&
 	                        table_row_is_live(stored, op->now_ms);
 
-	if (is_refresh && session->bytes < (size_t)SESSION_BYTES_MAX / 4 * 3)
-		return 2 * table->bytes_max;
-	return table->bytes_max;
+	if (is_refresh && session->bytes < total_max / 4 * 3)
+		return 2 * table_bytes_max(table, version);
+	return table_bytes_max(table, version);
 }
 
 /* Reserve room for a put that replaces the row `stored`, and return whether there is enough. A put

@@ -17,11 +17,11 @@ struct store;
  *
  * The limits apply to the rows that have not expired, in place of the store's quotas. With the
  * expired rows that await deletion, a table can hold twice as much. The limits do not count puts in
- * flight on other nodes. All tables together cannot exceed SESSION_BYTES_MAX. */
+ * flight on other nodes. All tables together cannot exceed TABLES_BYTES_MAX. */
 struct table {
 	const char *name; /* unique, without a slash; part of the stored format */
 	size_t rows_max;
-	size_t bytes_max; /* of all keys and values */
+	size_t bytes_max; /* of all keys and values; see table_bytes_max() */
 };
 
 /* A row of a table. The views are borrowed and not NUL-terminated. */

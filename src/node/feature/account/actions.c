@@ -61,8 +61,6 @@ static const struct failure *find_failure(enum status st)
 	     "Your account has no such item. It may have been removed already."},
 	    {ST_UNSUPPORTED, 503, CALL_OUTCOME_UNAVAILABLE,
 	     "The token cannot be encrypted. Ask an operator to check the key file."},
-	    {ST_LIMIT, 503, CALL_OUTCOME_UNAVAILABLE,
-	     "The gateway has no room for more tokens. Ask an operator to remove former users."},
 	    {ST_BUSY, 503, CALL_OUTCOME_UNAVAILABLE,
 	     "Too many changes are in progress. Nothing was changed; try again."},
 	    {ST_OK, 503, CALL_OUTCOME_UNKNOWN, /* any other status */
@@ -117,8 +115,20 @@ static void send_outcome(const struct change *change, const struct failure *fail
 /* Audit the outcome of a struct change, respond and free it. */
 static void finish_change(void *arg, enum status st)
 {
+	const struct change *change = arg;
+	const uint32_t version = frontend_state_version(change->gateway->frontend);
 	const struct failure *failure = st == ST_OK ? NULL : find_failure(st);
+	char limit[TABLE_FULL_SIZE];
+	char message[2 * TABLE_FULL_SIZE];
+	const struct failure full = {ST_LIMIT, 503, CALL_OUTCOME_UNAVAILABLE, message};
 
+	if (st == ST_LIMIT) {
+		(void)snprintf(
+		    message, sizeof message,
+		    "The token was not saved: %s. Ask an operator to remove former users.",
+		    table_describe_full(&personal_secrets_table, version, limit));
+		failure = &full;
+	}
 	audit_change(arg, failure);
 	if (st != ST_CLOSED)
 		send_outcome(arg, failure);

@@ -123,7 +123,8 @@ static void send_consent_page(struct frontend *f, uint64_t connection, const str
 		            "</button></form></section>");
 		frontend_send_page(f, connection, 200, &html, cookies);
 	} else if (st == ST_LIMIT) {
-		reject(f, connection, 400, "client_id, redirect_uri and state are too long");
+		reject(f, connection, 400,
+		       "client_id, redirect_uri and state together exceed about 2500 bytes");
 	} else {
 		reject(f, connection, 503, st == ST_UNSUPPORTED ? no_key : status_text(st));
 	}
@@ -218,15 +219,21 @@ struct pending_code {
 static void on_code(void *arg, enum status st, const char *code)
 {
 	struct pending_code *pending = arg;
+	char limit[TABLE_FULL_SIZE];
 
 	if (st == ST_OK)
 		return_to_client(pending->frontend, pending->connection, &pending->authorization,
 		                 code, (struct authorization_error){0}, pending->cookies);
+	else if (st == ST_LIMIT)
+		reject(pending->frontend, pending->connection, 503,
+		       table_describe_full(&logins_table, frontend_state_version(pending->frontend),
+		                           limit));
+	else if (st == ST_MALFORMED)
+		reject(pending->frontend, pending->connection, 502,
+		       "your groups and the identity provider's token together exceed 48 KiB");
 	else if (st != ST_CLOSED)
 		reject(pending->frontend, pending->connection, 503,
-		       st == ST_LIMIT
-		           ? "the login is too large, or the cluster has too many logins"
-		           : "the cluster cannot store the login now; start again from the client");
+		       "the cluster cannot store the login now; start again from the client");
 	OPENSSL_clear_free(pending, sizeof *pending);
 }
 

@@ -109,7 +109,7 @@ void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logi
 		        grant->caller->identity.user),
 		    &code, done, arg);
 	else
-		done(arg, st, NULL);
+		done(arg, st == ST_LIMIT ? ST_MALFORMED : st, NULL);
 }
 
 json_t *logins_list(struct gateway *gw, const char *user)

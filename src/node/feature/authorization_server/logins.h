@@ -22,8 +22,8 @@ struct gateway;
 typedef void (*logins_done_cb)(void *arg, enum status st, const char *code);
 
 /* Commit a pending login for a user who has signed in and consented, and pass its code to done.
- * grant is copied. Fails with ST_LIMIT if the grant is too large or the table is full; any other
- * error is temporary. */
+ * grant is copied. Fails with ST_MALFORMED if it exceeds LOGIN_RECORD_MAX, or ST_LIMIT if the table
+ * is full; any other error is temporary. */
 void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logins_done_cb done,
                        void *arg);
 

@@ -74,15 +74,17 @@ static const struct term *ok_text(struct api_call *call, const char *text)
 static void finish_disconnection(struct disconnection *job, enum status st)
 {
 	const char *upstream = (const char *)job->upstream.at;
+	const uint32_t version = store_version(state_store(job->call->host->state));
+	char limit[TABLE_FULL_SIZE];
 	char text[MESSAGE_MAX];
 
 	buf_close(&job->value);
 	if (st != ST_OK) {
-		(void)snprintf(text, sizeof text,
-		               "cannot delete all connections to %.128s (%s): %s", upstream,
-		               status_text(st),
-		               st == ST_LIMIT ? "there are too many pending revocations"
-		                              : "repeat the command on a serving node");
+		(void)snprintf(
+		    text, sizeof text, "cannot delete all connections to %.128s (%s): %s", upstream,
+		    status_text(st),
+		    st == ST_LIMIT ? table_describe_full(&revocations_table, version, limit)
+		                   : "repeat the command on a serving node");
 		api_reject(job->call, st == ST_LIMIT ? "limit" : "unknown", text);
 	} else if (job->deleted + job->unrevoked == 0) {
 		(void)snprintf(

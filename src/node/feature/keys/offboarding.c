@@ -29,6 +29,7 @@ struct offboarding {
 	struct queue steps; /* the first is in flight */
 	size_t deleted[USER_TABLES];
 	char summary[MESSAGE_MAX];
+	char limit[TABLE_FULL_SIZE]; /* explains ST_LIMIT */
 };
 
 static int64_t wall_ms(const struct offboarding *job)
@@ -170,8 +171,7 @@ static void finish(struct offboarding *job, enum status st)
 	else if (st != ST_NOT_FOUND)
 		buf_printf(&text, "the change to user %s is incomplete (%s): %s", job->user,
 		           status_text(st),
-		           st == ST_LIMIT ? "there are too many blocks or pending revocations"
-		                          : "repeat it on a serving node");
+		           st == ST_LIMIT ? job->limit : "repeat it on a serving node");
 	else if (job->action == OFFBOARDING_UNBLOCK)
 		buf_printf(&text, "user %s is not blocked", job->user);
 	else
@@ -203,6 +203,9 @@ static void on_written(void *arg, enum status st, const struct table_row *row)
 	                         row->revision != step->request.revision;
 
 	queue_remove(&step->link);
+	if (st == ST_LIMIT)
+		(void)table_describe_full(step->request.table,
+		                          store_version(state_store(host->state)), job->limit);
 	job->deleted[step->id] += st == ST_OK && step->request.action == TABLE_DELETE;
 	if (st != ST_OK && st != ST_NOT_FOUND && !has_changed)
 		finish(job, st);

@@ -200,7 +200,7 @@ static void put_row(struct completion *completion, const struct table_row *curre
 		expires_ms = current->expires_ms;
 	json_write(&text, value);
 	if (buf_status(&text) != ST_OK)
-		(void)fail(completion, 503, "the user's groups are too long");
+		(void)fail(completion, 503, "the user's groups exceed 32 KiB");
 	else
 		frontend_table_submit(
 		    f, &completion->request,
@@ -225,11 +225,14 @@ static void on_row_reply(struct replica_request *request, const struct ipc_reply
 	const bool was_read = completion->attempts++ == 0;
 	struct table_row row;
 	const enum status st = frontend_table_result(reply, &row);
+	const uint32_t version = frontend_state_version(completion->auth.gateway->frontend);
+	char limit[TABLE_FULL_SIZE];
 
 	if (st == ST_OK && !was_read)
 		completion->update->on_written(completion);
 	else if (st == ST_LIMIT)
-		(void)fail(completion, 503, "the cluster's table of users is full");
+		(void)fail(completion, 503,
+		           table_describe_full(completion->update->table, version, limit));
 	else if ((st != ST_OK && st != ST_NOT_FOUND && st != ST_REFUSED) ||
 	         completion->attempts > WRITE_ATTEMPTS_MAX)
 		(void)fail(completion, 503, UNCONFIRMED);

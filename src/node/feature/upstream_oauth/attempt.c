@@ -580,6 +580,8 @@ static void send_success(const struct attempt *attempt)
 static void on_stored(void *arg, enum status st)
 {
 	struct attempt *attempt = arg;
+	const uint32_t version = frontend_state_version(attempt->attempts->frontend);
+	char limit[TABLE_FULL_SIZE];
 
 	if (st == ST_OK)
 		send_success(attempt);
@@ -588,7 +590,7 @@ static void on_stored(void *arg, enum status st)
 	else if (st == ST_MALFORMED)
 		attempt_fail(attempt, 502, "its authorization server issued an oversized token");
 	else if (st == ST_LIMIT)
-		attempt_fail(attempt, 503, "the gateway has no room for more accounts");
+		attempt_fail(attempt, 503, table_describe_full(&grants_table, version, limit));
 	else
 		attempt_fail(attempt, 503,
 		             "the cluster did not confirm that the account was stored");

@@ -8,6 +8,7 @@
 #include "auth/identity/tables.h"
 #include "gateway/frontend/tables.h"
 #include "replication/cluster/internal.h"
+#include "replication/store/archive.h"
 #include "replication/store/internal.h"
 #include "replication/store/table_changes.h"
 #include "replication/table/layout.h"
@@ -443,7 +444,7 @@ static void add_inherited_rows(const struct table *table, size_t mebibytes)
 {
 	static const uint8_t value[(32 << 10) - 8];
 	static unsigned serial;
-	const struct table unlimited = {table->name, table->rows_max, SESSION_BYTES_MAX};
+	const struct table unlimited = {table->name, table->rows_max, TABLES_BYTES_MAX};
 	char key[16] = "";
 	struct table_request request = put(&unlimited, key, "");
 
@@ -473,6 +474,55 @@ TEST(tokens_are_refreshed_in_an_overfull_table)
 	assert_int_equal(run(put(&grants_table, "a", "the longest token")).st, ST_LIMIT);
 	assert_int_equal(run(put(&grants_table, "a", "longer token 3")).st, ST_OK);
 	assert_int_equal(run(delete_of(&grants_table, "a")).st, ST_OK);
+}
+
+/* Put n rows of len bytes, and return how many fit. */
+static size_t fill_table(const struct table *table, size_t n, size_t len)
+{
+	static const uint8_t value[8192];
+	char key[80] = "";
+	struct table_request request = put(table, key, "");
+	size_t stored = 0;
+
+	request.value = (struct bytes_view){value, len};
+	for (; stored < n; stored++) {
+		(void)snprintf(key, sizeof key, "%075zu", stored);
+		if (run(request).st != ST_OK)
+			break;
+	}
+	return stored;
+}
+
+/* A sealed grant with an access token and a refresh token of 2 kB takes about 6,400 bytes. */
+TEST(tokens_of_5000_users_fit_from_state_version_4)
+{
+	struct store *restored = new_store();
+	AUTO_BUF archive = buf_with_limit(SIZE_MAX);
+	struct archive_header header;
+	struct parse_error fault;
+	char text[TABLE_FULL_SIZE];
+
+	assert_int_equal(fill_table(&grants_table, 15000, 6500), (32 << 20) / 6575);
+	assert_string_equal(table_describe_full(&grants_table, STATE_VERSION_OLDEST, text),
+	                    "the table grants has reached its limit of 30000 rows or 32 MiB, which "
+	                    "rises with state version 4");
+
+	steps_seq = replica.core->seq;
+	assert_int_equal(upgrade(replica.core->store, STATE_VERSION_0_11).result, RESULT_OK);
+	replica.core->seq = steps_seq;
+	assert_int_equal(fill_table(&grants_table, 15000, 6500), 15000);
+	assert_int_equal(fill_table(&logins_table, 10000, 4500), 10000);
+	assert_string_equal(table_describe_full(&grants_table, STATE_VERSION_0_11, text),
+	                    "the table grants has reached its limit of 30000 rows or 104 MiB");
+
+	assert_int_equal(archive_write(replica.core->store,
+	                               &(struct archive_header){.promise_max_ms = 1}, &archive),
+	                 ST_OK);
+	assert_true(archive.len > SESSION_BYTES_MAX);
+	assert_int_equal(archive_restore(archive.base, archive.len, restored, &header, &fault),
+	                 ST_OK);
+	assert_int_equal(store_digest(restored), store_digest(replica.core->store));
+	store_free(restored);
 }
 
 TEST(flood_of_puts_does_not_delay_other_tables)
@@ -650,5 +700,5 @@ TEST(full_tables_fit_into_their_session)
 		assert_ptr_equal(tables_usage(&tables, all[i])->table, all[i]);
 		assert_true(sizeof "table__bytes" + strlen(all[i]->name) <= TABLE_LIMIT_NAME_SIZE);
 	}
-	assert_in_range(total, 0, SESSION_BYTES_MAX);
+	assert_in_range(total, 0, TABLES_BYTES_MAX);
 }
