@@ -13,6 +13,7 @@
 #include "lib/http/io/client.h"
 #include "lib/net/tls.h"
 #include "lib/os/text_file.h"
+#include "node/exposure_check.h"
 #include "node/feature/feature.h"
 #include "node/feature/problems.h"
 #include "node/feature/signed_identity/issuer.h"
@@ -257,22 +258,6 @@ static bool has_error(const json_t *list, size_t from)
 	return from < json_array_size(list);
 }
 
-static void check_literals(const struct checked_file *u, const struct node_config *c)
-{
-	const char *name = upstream_document_find_literal(u->entry.value);
-	char message[CONFIG_MESSAGE_MAX];
-
-	if (name == NULL || c->quorum_size == 1 || is_set(c, "secrets_key_file"))
-		return;
-	(void)snprintf(
-	    message, sizeof message,
-	    "%.128s has literal values, which `erlmcp-admin apply` and Helm store unencrypted, and "
-	    "which keep this file from becoming the first revision; use ${VARIABLES} or set "
-	    "secrets_key_file",
-	    name);
-	config_problems_add(&u->problems, PROBLEM_WARNING, 0, message);
-}
-
 void config_check_servers(json_t *list, const struct node_config *c, json_t *document,
                           const char *label, bool online)
 {
@@ -307,7 +292,7 @@ void config_check_servers(json_t *list, const struct node_config *c, json_t *doc
 	if (u.set == NULL || upstream_check_file(u.set, !has_error(list, before), message) != ST_OK)
 		config_problems_add_for_file(&u.problems, message);
 	if (document == NULL)
-		check_literals(&u, c);
+		exposure_check_file(list, c, u.entry.value);
 	if (signed_identity_issuer(c) == NULL && upstream_document_needs_signing(u.entry.value))
 		config_problems_add(&u.problems, PROBLEM_ERROR, 0, IDENTITY_TOKEN_SETTINGS_MESSAGE);
 	json_decref(u.entry.value);

@@ -138,6 +138,7 @@ void upstream_import_lists(struct provider *provider, json_t *lists)
 	struct upstream_lists decoded = upstream_lists_decode(lists);
 
 	login_import(up, decoded.login);
+	up->is_catalog_outlined = false;
 	if (upstream_sync_lists(up, json_is_object(lists) ? &decoded : NULL))
 		upstream_recompute_overrides(up);
 	upstream_lists_close(&decoded);
@@ -145,6 +146,11 @@ void upstream_import_lists(struct provider *provider, json_t *lists)
 	 * the user's token. */
 	if (lists != NULL)
 		upstream_apply_login(up);
+}
+
+void upstream_drop_shared_descriptions(struct provider *provider)
+{
+	login_drop_descriptions((struct upstream *)provider);
 }
 
 void upstream_overrides_stored(struct provider *provider, const struct affinity_key *key,

@@ -74,6 +74,10 @@ bool upstream_set_has_user_state(const struct upstream_set *set, const char *end
  * borrowed, or NULL if no node has published any. */
 void upstream_import_lists(struct provider *provider, json_t *lists);
 
+/* Remove from the catalog the descriptions that a user's login has revealed, unless the upstream's
+ * entry shares them. This is cheap enough for every tick. */
+void upstream_drop_shared_descriptions(struct provider *provider);
+
 /* Report the outcome of upstream_set_ops.store_overrides. If retry is true, they are stored again
  * later. */
 void upstream_overrides_stored(struct provider *provider, const struct affinity_key *key,

@@ -7,6 +7,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "upstream/auth/credentials.h"
+#include "upstream/config/arguments.h"
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/file.h"
@@ -16,6 +17,7 @@
 #include "upstream/config/tool_sets.h"
 #include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
+#include "upstream/document.h"
 #include "upstream/login_check.h"
 #include "upstream/package/recipe.h"
 #include "upstream/process/path_warnings.h"
@@ -130,6 +132,7 @@ static void check_package_version(const struct upstream_set *set,
 enum status upstream_check_entry(struct upstream_set *set, const char *name, json_t *entry,
                                  char reason[UPSTREAM_REASON_MAX])
 {
+	char exposure[UPSTREAM_REASON_MAX];
 	struct upstream_config *config;
 	const char *error;
 	enum status st;
@@ -140,6 +143,8 @@ enum status upstream_check_entry(struct upstream_set *set, const char *name, jso
 	st = upstream_config_parse(set->file, name, entry, &config, reason);
 	if (st != ST_OK)
 		return st == ST_REFUSED ? ST_OK : st;
+	if (arguments_check_exposure(config, 0, exposure) != SECRET_ABSENT)
+		upstream_log(config, UPSTREAM_LOG_WARNING, "%s", exposure);
 	grants_check_arguments(config);
 	grants_check_services(config);
 	check_package_version(set, config);
@@ -158,6 +163,43 @@ enum status upstream_check_entry(struct upstream_set *set, const char *name, jso
 		st = ST_NOT_FOUND;
 	}
 	upstream_config_free(config);
+	return st;
+}
+
+enum status upstream_check_arguments(struct upstream_set *set, const char *name, pid_t node,
+                                     char reason[UPSTREAM_REASON_MAX])
+{
+	json_t *entry = json_object_get(upstream_check_entries(set), name);
+	char cause[UPSTREAM_REASON_MAX];
+	struct upstream_config *config;
+	bool is_exposed;
+
+	if (upstream_config_is_disabled(entry) ||
+	    upstream_config_parse(set->file, name, entry, &config, cause) != ST_OK)
+		return ST_OK;
+	is_exposed = arguments_check_exposure(config, node, cause) == SECRET_RECOGNIZED;
+	upstream_config_free(config);
+	if (!is_exposed)
+		return ST_OK;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "upstream \"%.128s\": %.512s", name, cause);
+	return ST_INVALID;
+}
+
+enum status upstream_check_new_arguments(const struct upstream_set *served, json_t *document,
+                                         const json_t *in_force, char reason[UPSTREAM_REASON_MAX])
+{
+	const struct upstream_set_ops ops = {.log = upstream_discard_log};
+	struct upstream_set *set =
+	    upstream_check_open(served->file->path, document, &served->options, &ops, reason);
+	enum status st = ST_OK;
+	const char *name;
+	json_t *entry;
+
+	json_object_foreach (upstream_config_entries(document), name, entry) {
+		if (st == ST_OK && !upstream_document_same_entry(in_force, document, name))
+			st = upstream_check_arguments(set, name, 0, reason);
+	}
+	upstream_set_free(set);
 	return st;
 }
 

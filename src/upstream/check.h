@@ -3,6 +3,7 @@
 #define UPSTREAM_CHECK_H
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "lib/base/json.h"
 #include "lib/base/status.h"
@@ -38,6 +39,16 @@ void upstream_check_usable(const struct upstream_set *set, const char *name,
  * file that is missing, or ST_NOMEM, with a message in reason. */
 CHECKED enum status upstream_check_entry(struct upstream_set *set, const char *name, json_t *entry,
                                          char reason[UPSTREAM_REASON_MAX]);
+/* Return ST_INVALID, with a message in reason, if the named entry has a recognized secret in its
+ * arguments that the other servers of a node could read (config/arguments.h). node is its process,
+ * or 0 for this one. Any other flaw of the entry yields ST_OK. */
+CHECKED enum status upstream_check_arguments(struct upstream_set *set, const char *name, pid_t node,
+                                             char reason[UPSTREAM_REASON_MAX]);
+/* Likewise check the entries of a document that differ from those in force, with the options of a
+ * set in service. The documents are borrowed, and in_force may be NULL. */
+CHECKED enum status upstream_check_new_arguments(const struct upstream_set *served,
+                                                 json_t *document, const json_t *in_force,
+                                                 char reason[UPSTREAM_REASON_MAX]);
 /* Return the file's tool sets by name, borrowed from set, or NULL. */
 json_t *upstream_check_tool_sets(const struct upstream_set *set);
 /* Check a borrowed definition of a tool set; see tool_set_check(). */

@@ -7,6 +7,7 @@
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/literals.h"
+#include "upstream/config/secret_mask.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
 
@@ -33,16 +34,17 @@ enum status upstream_document_check(json_t *document, char reason[UPSTREAM_REASO
 	return st;
 }
 
-const char *upstream_document_find_literal(json_t *document)
+bool upstream_document_has_literals(json_t *document)
 {
+	json_auto_t *secrets = secret_mask_find_secrets(document, NULL);
 	const char *name;
 	json_t *entry;
 
 	json_object_foreach (upstream_config_entries(document), name, entry) {
 		if (literals_occur(entry))
-			return name;
+			return true;
 	}
-	return NULL;
+	return json_array_size(secrets) > 0;
 }
 
 bool upstream_document_equal(json_t *one, json_t *other)

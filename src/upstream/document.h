@@ -13,9 +13,9 @@
  * not errors. Returns ST_OK, or ST_INVALID or ST_NOMEM with a message in reason. */
 CHECKED enum status upstream_document_check(json_t *document, char reason[UPSTREAM_REASON_MAX]);
 
-/* Return the name, borrowed, of the first entry that has a literal value in "env", "headers",
- * "oauth" or "discovery", even if it is disabled. Returns NULL if there is none. */
-const char *upstream_document_find_literal(json_t *document);
+/* Return whether the document has a literal secret (config/secret_mask.h), or any literal value in
+ * "env", "headers", "oauth" or "discovery". Disabled entries count too. */
+bool upstream_document_has_literals(json_t *document);
 
 /* Return whether two documents are equal and list their upstreams in the same order, which resolves
  * conflicts. Returns false if either is NULL. */

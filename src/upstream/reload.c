@@ -170,6 +170,8 @@ static enum status parse_file(struct upstream_set *set, struct upstream_file *fi
 {
 	const enum status st = confinement_protect_secrets(set->confinement, file);
 
+	/* The changes of a revision are checked before it is committed. */
+	file->refuses_exposure = !set->committed && !upstream_set_is_trial(set);
 	return st == ST_OK ? upstream_file_parse(file, reason) : st;
 }
 
@@ -264,6 +266,7 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 	old->needs_probe = old->discover_is_fatal = old->has_listed = old->program_found = false;
 	old->companion = COMPANION_UNDECIDED;
 	old->sessionless_wanted_ms = old->lister_ms = 0;
+	old->lists_only_for_users = old->is_catalog_outlined = false;
 	upstream_retire_instances(old, has_same_url);
 	upstream_rebuild_catalog(old);
 	upstream_free(up);

@@ -120,7 +120,7 @@ static enum upstream_check derive_check(struct upstream *up, struct upstream_sta
 	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER && !up->placed_here)
 		return upstream_check_installation(up, stats);
 	if (up->backoff.failures > 0)
-		return fail_check(stats, up->backoff.reason);
+		return fail_check(stats, output_history_explain(up->output, up->backoff.reason));
 	/* This holds a node back only if the upstream needs no login on another one. */
 	if (up->config->needs_login && !upstream_set_is_trial(up->set) &&
 	    login_may_be_wrong_key(up))

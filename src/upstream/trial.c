@@ -16,6 +16,7 @@
 #include "upstream/config/grants.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/core/state.h"
+#include "upstream/diagnostics/output.h"
 #include "upstream/diagnostics/output_log.h"
 #include "upstream/document.h"
 #include "upstream/instance/assignment.h"
@@ -377,7 +378,9 @@ static void test_start(struct upstream_trial *trial, struct upstream *up, int64_
 	upstream_redact(up->config, stats.check_error, sizeof stats.check_error);
 	if (stats.check == UPSTREAM_CHECK_FAILED)
 		fail_start(trial, up,
-		           up->backoff.failures > 0 ? up->backoff.reason : stats.check_error);
+		           up->backoff.failures > 0
+		               ? output_history_explain(up->output, up->backoff.reason)
+		               : stats.check_error);
 	else if (up->has_listed)
 		stop_testing(up);
 	else if (now_ms < deadline_ms)

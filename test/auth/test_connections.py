@@ -68,7 +68,7 @@ def site_fixture():
         site.entries = {name: {"url": getattr(site, name).url} for name in PROTECTED}
         site.entries["public"] = {"url": site.public.url, "state": "user"}
         site.entries["internal"]["oauth"] = {"issuer": site.internal.issuer}
-        site.entries["private"]["oauth"] = {"shareDescriptions": False}
+        site.entries["notes"]["oauth"] = {"shareDescriptions": True}
         site.entries["registered"]["oauth"] = {
             "issuer": site.registered.issuer,
             "clientId": "app",
@@ -148,7 +148,7 @@ def test_first_use(site):
 
 
 def test_private_descriptions(site):
-    """with shareDescriptions off, others see only the names and types of a user's tools, and then their own definitions"""
+    """by default, others see only the names and types of a user's tools, and then their own definitions"""
     alice, bob = site.alice, site.bob
 
     def visible_to(person):

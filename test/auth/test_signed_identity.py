@@ -116,7 +116,7 @@ def test_without_a_key_or_user():
         entry = {
             "url": web.url,
             "headers": {"X-Who": "${user:jwt}"},
-            "discovery": {"X-Who": "catalog"},
+            "discovery": {"X-Who": "${LAB}"},
         }
         assert "set secrets_key_file" in apply_error(lab, entry)
         rewrite(lab, web=entry)
@@ -129,7 +129,7 @@ def test_without_a_key_or_user():
         assert "personal API key" in team.User(node, "", key=SHARED_TOKEN).initialize().call(
             "web_remember", word="a"
         )
-        assert {headers["X-Who"] for _, headers in web.received} == {"catalog"}
+        assert {headers["X-Who"] for _, headers in web.received} == {lab.directory}
 
 
 @pytest.mark.parametrize("upstream", UPSTREAMS)

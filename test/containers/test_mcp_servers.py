@@ -77,7 +77,7 @@ def servers_config(boxes):
     server = {
         "command": "npx",
         "args": ["-y", "hello-mcp"],
-        "env": {"npm_config_registry": boxes.registry},
+        "env": {"npm_config_registry": "${file:/etc/erlmcp/registry}"},
     }
     return json.dumps({"mcpServers": {"from_npm": server}})
 
@@ -104,6 +104,8 @@ def test_up(boxes):
     boxes.expect("docker compose up -d")
     boxes.wait_serving()
     boxes.registry = serve_packages(boxes)
+    with open(os.path.join(directory, "registry"), "w", encoding="utf-8") as file:
+        file.write(boxes.registry)
     with open(path + ".new", "w", encoding="utf-8") as file:
         file.write(servers_config(boxes))
     os.rename(path + ".new", path)

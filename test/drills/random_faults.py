@@ -69,6 +69,7 @@ class Cluster(TaggedCluster):
         )
         self.web = None
         self.sessions = []
+        self.settings.update(EFFECTS=self.effects_file, LAB=self.directory)
 
     def targets(self):
         """Return each pair of a session and an upstream that it can use."""
@@ -83,10 +84,15 @@ class Cluster(TaggedCluster):
         """Apply a revision that changes half of the upstreams."""
         for server in rng.sample(list(self.servers.values()), len(self.servers) // 2):
             values = server.setdefault("env" if "command" in server else "headers", {})
-            values["Generation"] = str(rng.getrandbits(16))
+            for name in [name for name in values if name.startswith("Generation")]:
+                del values[name]
+            values[f"Generation{rng.getrandbits(16)}"] = "1"
         self.write_servers()
 
     def age(self, rng):
+        for server in self.servers.values():
+            if "command" in server:  # without a secrets key, a revision has no literal values
+                server["env"].update(EFFECTS="${EFFECTS}", LAB="${LAB}")
         for node in self.nodes:
             node.is_seeded = True  # makes write_servers() apply the file
         aging.age(self, lambda: self.change_servers(rng))

@@ -24,7 +24,7 @@ def tools(user, node):
 def check_rejections(lab):
     node, odd = lab.nodes[0], lab.nodes[2]
     typo = "--rules", lab.save({"rules": [{"user": ["ann"], "upstreams": ["*"]}]})
-    leaking = {"command": "sh", "args": ["-c", "echo $KEY >&2"], "env": {"KEY": "hunter2-hunter2"}}
+    leaking = {"command": "sh", "args": ["-c", "echo $KEY >&2"], "env": {"KEY": "${SECRET}"}}
     for arguments, expected in (
         (typo, f"{node.name}: rules: rule 1"),
         ((*typo, "--force"), "rule 1"),
@@ -57,23 +57,20 @@ def check_rejections(lab):
 
 def test_apply_and_rollback():
     """a change is checked on every node, in force on return, audited and reversible"""
-    lab = Cluster()
+    lab = Cluster(SECRET="hunter2-hunter2")
     first, second, third = lab.nodes
     first.settings["NOT_EVERYWHERE"] = second.settings["NOT_EVERYWHERE"] = "x"
     third.settings["ERLMCP_MCP_RULES_FILE"] = ""
     with lab.serve("notes"):
         ann, bob = team.User(first, "ann"), team.User(first, "bob")
         assert "no revisions" in first.admin("history").output
-        servers = lab.servers(wiki={**lab.notes, "env": {"KEY": "hunter2"}})
+        servers = lab.servers(wiki={**lab.notes, "env": {"KEY": "${SECRET}"}})
         assert "add --rules" in third.admin("apply", *servers, code=REJECTED).output
         assert "wiki" in first.admin("apply", *servers, "--dry-run", "--force").output
         assert "wiki" in first.admin("apply", *servers, "--dry-run").output and history(first) == []
         output = first.admin("apply", *servers).output
-        assert (
-            "revision 1 is in force" in output
-            and "unencrypted" in output
-            and "not checked" not in output
-        )
+        assert "revision 1 is in force" in output
+        assert "not checked" not in output
         assert all(
             tools(ann, node) == ["notes_t", "wiki_t"] and tools(bob, node) == []
             for node in lab.nodes
@@ -279,7 +276,7 @@ def test_lost_secrets_key():
 @pytest.mark.skipif(KERNEL_ABI < 2, reason="this kernel has no Landlock ABI 2")
 def test_upstreams_cannot_apply():
     """a sandboxed upstream, even one on trial, reaches neither the control socket nor the cluster"""
-    with Cluster(1, ERLMCP_UPSTREAM_SANDBOX="on").serve() as lab:
+    with Cluster(1, ERLMCP_UPSTREAM_SANDBOX="on").with_secrets_key().serve() as lab:
         node = lab.nodes[0]
         for route in ("--data-dir", node.data), ("--node", node.name):
             hostile = {

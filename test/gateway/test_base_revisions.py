@@ -31,7 +31,7 @@ def change_servers(node, title):
 
 @pytest.fixture(name="node")
 def single_node():
-    with Cluster(1).serve("notes") as lab:
+    with Cluster(1).with_secrets_key().serve("notes") as lab:
         yield lab.nodes[0]
 
 

@@ -102,7 +102,7 @@ def test_session_upstream_rejects_only_its_own_sessionless_calls():
             private=python(
                 "notes",
                 args=[SERVER, "notes", os.path.join(lab.directory, "calls")],
-                env={"LAB": lab.directory},
+                env={"LAB": "${LAB}"},
             ),
         )
         wait_until(

@@ -62,7 +62,7 @@ class Cluster(Audited, Gateway):
         super().__init__(3, web={"url": web.url})
         self.web = web
         self.pin_file = pathlib.Path(self.directory, "web.pins.json")
-        self.enable_audit(ERLMCP_MCP_API_KEYS="true")
+        self.enable_audit(ERLMCP_MCP_API_KEYS="true").with_secrets_key()
 
     def apply(self, code=0, **entry):
         path = pathlib.Path(self.directory, "next.json")

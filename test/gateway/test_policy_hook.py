@@ -235,7 +235,7 @@ def test_changed_policy_and_access_rules(site):
         lab.settings.update(team.SETTINGS)
         policy = {"url": f"http://127.0.0.1:{site.engine.server_port}/"}
         lab.write_servers(lab.file, policy)
-        node = lab.serve("git").nodes[0]
+        node = lab.with_secrets_key().serve("git").nodes[0]
         user = team.User(node, "alice").initialize()
         assert DENIED in user.call("git_log", repo="no-token")
 
@@ -420,7 +420,9 @@ def test_rejected_input_round(site):
 
 def test_masked_secrets_stay_with_their_recipient():
     """show masks the engine's headers, and no sequence of edits sends a masked value to another engine"""
-    with HttpUpstream() as web, Gateway(web={"url": web.url}).serve("web") as lab:
+    with HttpUpstream() as web, Gateway(web={"url": web.url}).with_secrets_key().serve(
+        "web"
+    ) as lab:
 
         def apply(document):
             pathlib.Path(lab.file + ".new").write_text(json.dumps(document), encoding="utf-8")

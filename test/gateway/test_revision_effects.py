@@ -108,12 +108,12 @@ def test_stored_results():
 
 
 def test_literal_value_and_empty_list():
-    """without a secrets key, a literal value blocks no later change, and an empty list names what it removes"""
+    """without a secrets key, a literal setting that is no secret can be applied, and an empty list names what it removes"""
     notes = upstream("notes")
     verbose = {**notes, "env": {"LOG_LEVEL": "info"}}
     with cluster(notes=notes) as lab:
         lab.serve("notes")
-        assert "unencrypted" in apply(lab, {"notes": verbose})
+        assert "revision 2" in apply(lab, {"notes": verbose})
         assert "revision 3" in apply(lab, {"notes": verbose, "wiki": notes})
         output = apply(lab, {})
         assert "notes" in output and "wiki" in output

@@ -116,7 +116,7 @@ def edited(document, name, **changes):
 
 def test_masks():
     """no output has a secret, and a mask keeps its secret only for the same recipient"""
-    with Cluster(1).serve("notes") as lab:
+    with Cluster(1).with_secrets_key().serve("notes") as lab:
         node = lab.nodes[0]
 
         def run(command, document, *options, code=0):
@@ -223,7 +223,7 @@ def test_secret_in_a_name():
 @pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
 def test_token_in_a_package_url():
     """neither warnings nor the log have the token in the URL of a package"""
-    lab = Cluster(1)
+    lab = Cluster(1).with_secrets_key()
     lab.settings.update(ERLMCP_UPSTREAMS_OPTIONAL="private", ERLMCP_UPSTREAM_SANDBOX="auto")
     entry = {
         "command": "/nonexistent/uvx",
@@ -350,7 +350,8 @@ def test_mixed_cluster():
     new, old, _ = lab.nodes
     old.release = previous_release()
     with lab.serve("notes"):
-        new.admin("apply", "--force", *lab.servers(wiki={**lab.notes, "env": {"KEY": "hush"}}))
+        old.admin("apply", "--force", *lab.servers(wiki={**lab.notes, "env": {"KEY": "hush"}}))
+        wait_until(lambda: "wiki" in str(show(new, "--servers")), WAIT_TIMEOUT_S, "it has arrived")
         masked = "--servers", lab.save(edited(show(new, "--servers"), "wiki", timeout=9))
         assert "not checked" not in new.admin("apply", *masked).output
         new.admin("rollback")
@@ -401,7 +402,7 @@ def test_standard_input():
 @pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
 def test_progress_of_an_installation():
     """a slow apply names the server whose package is being installed"""
-    with NpmRegistry() as registry, Gateway(1) as lab:
+    with NpmRegistry() as registry, Gateway(1).with_secrets_key() as lab:
         registry.publish({"name": "server", "version": "1.0.0", "bin": "main"}, {"main": b""})
         registry.gate.clear()
         lab.settings.update(

@@ -145,9 +145,8 @@ def test_upstream_failures_are_isolated():
         assert client.call("good_remember", word="a") == "a"
         for _ in range(4):
             text = client.call("crashes_remember", word="a")
-            assert re.search(
-                r"crashes: exited with status 3 after [0-9]+ ms: out of luck", text
-            ), text
+            assert re.search(r"crashes: exited with status 3 after [0-9]+ ms", text), text
+            assert "out of luck" not in text
         assert "Outcome unknown" in client.call("silent_remember", word="a")
         assert client.call("silent_slow") == "silent: no response within 1 s"
         assert client.call("good_remember", word="b") == "a b"

@@ -90,7 +90,8 @@ ENTRIES = {
 @contextlib.contextmanager
 def cluster(*releases):
     with contextlib.ExitStack() as stack:
-        entries = {"login": {"url": stack.enter_context(ProtectedUpstream()).url}}
+        url = stack.enter_context(ProtectedUpstream()).url
+        entries = {"login": {"url": url, "oauth": {"shareDescriptions": True}}}
         for name, entry in ENTRIES.items():
             server = stack.enter_context(HttpUpstream())
             server.name, server.RequestHandlerClass = name, ListingHandler

@@ -90,7 +90,7 @@ def load(users, tool):
 @pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
 def test_package_versions_under_load():
     """a mistyped version fails the change and no call, and a correct one is installed once, before it serves"""
-    with NpmRegistry() as registry, Gateway(3) as lab:
+    with NpmRegistry() as registry, Gateway(3).with_secrets_key() as lab:
         for version in "1.0.0", "2.0.0":
             registry.publish(
                 {"name": "server", "version": version, "bin": {"server": "main.py"}},
@@ -127,7 +127,7 @@ def test_package_versions_under_load():
 @pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
 def test_repair_of_a_stuck_installation():
     """an installation that hangs does not delay the trial of its replacement"""
-    with NpmRegistry() as stuck, NpmRegistry() as working, Gateway(1) as lab:
+    with NpmRegistry() as stuck, NpmRegistry() as working, Gateway(1).with_secrets_key() as lab:
         for registry in stuck, working:
             registry.publish(
                 {"name": "server", "version": "1.0.0", "bin": {"server": "main.py"}},
@@ -153,7 +153,7 @@ def test_installation_in_progress():
     """a trial waits for the node's own installation of the same package"""
     with concurrent.futures.ThreadPoolExecutor() as pool, NpmRegistry() as registry, Gateway(
         1
-    ) as lab:
+    ).with_secrets_key() as lab:
         registry.publish(
             {"name": "server", "version": "1.0.0", "bin": {"server": "main.py"}},
             {"main.py": SERVER.encode()},
@@ -190,7 +190,7 @@ def test_discovery_values():
 
     with Gateway(1) as lab:
         lab.settings.update(team.SETTINGS)
-        assert "KeyError" in apply(lab.serve(), personal("TOKN"), status=1)
+        assert "KeyError" in apply(lab.with_secrets_key().serve(), personal("TOKN"), status=1)
         assert "crm_get" in apply(
             lab, personal("TOKEN"), rules=[{"users": ["ann"], "upstreams": ["crm"]}]
         )
@@ -259,7 +259,7 @@ def test_name_conflicts():
 
 def test_what_blocks_a_change():
     """only new and changed upstreams can fail a change, some without being started, and errors hide their values"""
-    with Gateway(1) as lab, HttpUpstream() as remote:
+    with Gateway(1).with_secrets_key() as lab, HttpUpstream() as remote:
         base = {
             "a": server("get"),
             "down": shell("exit 1"),
@@ -369,7 +369,7 @@ def test_dry_run():
             ],
         )
         servers = {
-            "a": server("get", "put", "proposed", env={"LAB": lab.directory}),
+            "a": server("get", "put", "proposed", env={"LAB": "${LAB}"}),
             "c": server("get"),
             "same": server("get", title="S"),
         }
@@ -560,7 +560,7 @@ def test_trial_evicts_nobody():
 @pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
 def test_trial_leaves_no_files():
     """only a committed change leaves a package, a home directory and a record of its writable paths"""
-    with NpmRegistry() as registry, Gateway(1) as lab:
+    with NpmRegistry() as registry, Gateway(1).with_secrets_key() as lab:
         registry.publish(
             {"name": "server", "version": "1.0.0", "bin": {"server": "main.py"}},
             {"main.py": SERVER.encode()},

@@ -91,7 +91,8 @@ def test_logs_and_crash_reports():
         error = crashing.texts(
             0, "tickets_work", say="noise\n", times=5000, crash=f"bad {SECRET} \x1b[2J"
         )[0]
-        assert r"ValueError: bad [redacted] \x1b[2J" in error, error
+        assert "ValueError" not in error
+        assert r"ValueError: bad [redacted] \x1b[2J" in logs(node, "tickets")
         cut = "\x1b[0m" * 2045 + SECRET  # the node reads 8,191 bytes of a line
         assert noisy.texts(0, "tickets_work", say=cut + "\nafter the cut\n", times=1) == ["done"]
         wait_until(lambda: "after the cut" in logs(node, "tickets"), 60, "the output is recorded")
@@ -119,10 +120,6 @@ def test_logs_and_crash_reports():
             60,
             "a typo is reported",
         )
-
-        # If the beginning of a secret were redacted, a client could guess the secret byte by byte.
-        error = crashing.texts(0, "tickets_work", crash=f"guess {SECRET[:6]}")[0]
-        assert f"ValueError: guess {SECRET[:6]}" in error, error
 
         error = noisy.texts(0, "common_work", crash="private")[0]
         assert "exited with status 1" in error and "private" not in error, error

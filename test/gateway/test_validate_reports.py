@@ -161,7 +161,7 @@ def test_settings():
     with Gateway(3) as lab, SignInCluster(
         3, provider=False, server=per_user(TOKEN="hush-hush")
     ) as encrypted:
-        rewrite(lab, server=per_user(TOKEN="hush-hush"), other=per_user(TOKEN="hush-hush"))
+        rewrite(lab, server=per_user(TOKEN="hush-hush"), other=per_user(TOKEN="${HOME}"))
         check_reported(lab, "use ${VARIABLES} or set secrets_key_file")
         rewrite(lab, server=per_user(TOKEN="${TOKEN}"))
         assert "literal" not in str(problems(lab, TOKEN="hush-hush") + problems(encrypted))

@@ -214,7 +214,7 @@ def test_keys_and_history():
         serve(lab)
         first, key_file = lab.nodes[0], str(pathlib.Path(lab.directory, "secrets.key"))
         padding = {
-            f"off{i}": {"command": "true", "args": ["x" * 4000] * 2, "disabled": True}
+            f"off{i}": {"command": "true", "args": ["x " * 2000] * 2, "disabled": True}
             for i in range(20)
         }
         for number in range(2, 26):

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import secrets
 
 from lab import STARTUP_POLL_S, Lab, build_directory, server_path, wait_until
 from mcp import PORT
@@ -11,7 +12,9 @@ from stdio_client import StdioClient
 ERLMCP = os.path.join(build_directory(), "src", "cmd", "erlmcp")
 SERVER = server_path("mcp_server.py")
 # Entry settings with which each node keeps serving its own files, unless the cluster has a secrets key.
-NO_REVISION = {"env": {"VALUE": "literal"}}
+# The value is no secret, so `apply` accepts it.
+NO_REVISION = {"env": {"FOLLOWS_FILES": "yes"}}
+KEY_SETTING = "ERLMCP_SECRETS_KEY_FILE"
 REJECTED = 1  # an exit code of apply
 
 
@@ -32,6 +35,18 @@ def apply_edit(nodes, part, path):
             return done.returncode == 0
 
         wait_until(lambda: any(map(is_applied, running)), 60, f"the {part} are applied")
+
+
+def has_literal_secret(value, in_secret_key=False):
+    """Return whether a servers document has a value that `apply` stores only with a secrets key."""
+    if isinstance(value, dict):
+        keys = "env", "headers", "discovery", "clientSecret"
+        return any(
+            has_literal_secret(one, in_secret_key or key in keys) for key, one in value.items()
+        )
+    if not in_secret_key or value is None or isinstance(value, bool):
+        return False
+    return not re.fullmatch(r"|[01]|yes|(Bearer )?\$\{(?!.*:-).*\}", str(value))
 
 
 def python(kind, **settings):
@@ -62,8 +77,10 @@ class Gateway(Lab):
     def serve(self, *up):
         """Start the nodes, and wait for the first revision and the named upstreams' tools."""
         is_new = not self.log.text()
+        if is_new and not self.follows_files and self.needs_secrets_key():
+            self.with_secrets_key()
         self.start()
-        if is_new and self.settings.get("ERLMCP_SECRETS_KEY_FILE"):
+        if is_new and self.settings.get(KEY_SETTING):
             wait_until(
                 lambda: any(node.log.grep("now encrypts with") for node in self.nodes),
                 60,
@@ -78,6 +95,23 @@ class Gateway(Lab):
         if self.nodes[0].is_seeded:
             self.wait_adopted()
             self.wait_started()
+        return self
+
+    def needs_secrets_key(self):
+        """Return whether the servers file cannot become a revision for lack of a key."""
+        if any(KEY_SETTING in node.environment() for node in self.nodes):
+            return False
+        try:
+            with open(self.file, encoding="utf-8") as file:
+                return has_literal_secret(json.load(file))
+        except (OSError, ValueError):
+            return False
+
+    def with_secrets_key(self):
+        """Give an unstarted cluster a secrets key, so that literal secrets can be applied."""
+        path = self.settings[KEY_SETTING] = os.path.join(self.directory, "lab-secrets.key")
+        with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as file:
+            print(secrets.token_urlsafe(32), file=file)
         return self
 
     def following_files(self):

@@ -19,6 +19,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/quarantine.h"
+#include "replication/store/store.h"
 #include "upstream/catalog.h"
 
 /* Interval between reads that keep an upstream's session from expiring
@@ -230,6 +231,9 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local)
 	queue_remove(&cs->link);
 	queue_push(&gw->catalog_syncs, &cs->link);
 	revisit_skipped_catalog(cs, now_us);
+	/* A member of an earlier release shares descriptions by default, and would restore them. */
+	if (frontend_state_version(gw->frontend) >= STATE_VERSION_0_11)
+		upstream_drop_shared_descriptions(p);
 	if (cs->read.id == 0 && (cs->read_us == 0 || now_us - cs->read_us >= SESSION_REFRESH_US)) {
 		cs->read_us = now_us;
 		cs->read.on_reply = on_session_read;

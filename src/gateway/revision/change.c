@@ -50,6 +50,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
+#include "upstream/check.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/document.h"
 #include "upstream/reload.h"
@@ -101,7 +102,6 @@ struct policy {
 	bool rejects_outdated; /* copies of the documents; see base.h */
 	bool rejects_mistakes; /* misspelled servers and ineffective rules */
 	bool rejects_lockout;  /* of most users */
-	bool rejects_literals; /* that would be stored unencrypted; otherwise they get a warning */
 	bool has_description;  /* its report lists the differences */
 	bool is_forced;        /* as the history and the audit log show it */
 };
@@ -185,8 +185,8 @@ static struct policy choose_policy(const struct revision_change *request)
 		break;
 	case CHANGE_KIND_ROLLBACK: /* its rules have been in force before */
 		break;
-	case CHANGE_KIND_ADOPTION: /* no member serves anything else, and nobody reads a warning */
-		return (struct policy){.rejects_literals = true};
+	case CHANGE_KIND_ADOPTION: /* no member serves anything else */
+		return (struct policy){0};
 	}
 	return policy;
 }
@@ -198,6 +198,18 @@ static void fail_check(struct check *check, enum revision_part part, const char 
 	check->state = CHECK_FAILED;
 	(void)snprintf(check->cause, sizeof check->cause, "%s%s",
 	               part == REVISION_RULES ? "rules: " : "", cause);
+}
+
+/* Before the first revision, no entry has been accepted yet. */
+static enum status check_arguments(struct gateway *gw, json_t *servers,
+                                   char reason[UPSTREAM_REASON_MAX])
+{
+	json_auto_t *in_force =
+	    revision_current(gw).number == 0 ? NULL : revision_read_current(gw, REVISION_SERVERS);
+
+	if (servers == NULL || gw->config.upstreams == NULL)
+		return ST_OK;
+	return upstream_check_new_arguments(gw->config.upstreams, servers, in_force, reason);
 }
 
 static void start_check(struct gateway *gw, struct check *check,
@@ -221,6 +233,8 @@ static void start_check(struct gateway *gw, struct check *check,
 		fail_check(check, REVISION_SERVERS, IDENTITY_TOKEN_SETTINGS_MESSAGE);
 	} else if (servers != NULL && !with_trial &&
 	           upstream_document_check(servers, reason) != ST_OK) {
+		fail_check(check, REVISION_SERVERS, reason);
+	} else if (check_arguments(gw, servers, reason) != ST_OK) {
 		fail_check(check, REVISION_SERVERS, reason);
 	} else if (servers != NULL && with_trial && !sealing_is_available(gw)) {
 		fail_check(check, REVISION_SERVERS,
@@ -591,23 +605,29 @@ static bool plan(struct change *change)
 	return true;
 }
 
+/* Secrets that a revision already has are on disk anyway, and must not block other changes. */
+static bool check_literal_secrets(struct change *change)
+{
+	json_auto_t *places = NULL;
+
+	if (revision_seals_servers(change->gw) || is_rollback(change))
+		return true;
+	places =
+	    secret_mask_find_secrets(change->proposed[REVISION_SERVERS],
+	                             change->base == 0 ? NULL : change->replaced[REVISION_SERVERS]);
+	return json_array_size(places) == 0 ||
+	       fail(change, CHANGE_REJECTED,
+	            "%s is a literal value that may be a secret, and would be stored unencrypted: "
+	            "use a ${VARIABLE}, or set secrets_key_file",
+	            json_string_value(json_array_get(places, 0)));
+}
+
 static bool check_exposure(struct change *change)
 {
 	json_t *servers = change->proposed[REVISION_SERVERS];
-	const char *name = servers == NULL || revision_seals_servers(change->gw)
-	                       ? NULL
-	                       : upstream_document_find_literal(servers);
 
-	if (name != NULL && change->policy.rejects_literals)
-		return fail(change, CHANGE_REJECTED,
-		            "upstream \"%s\" has literal values that would be stored unencrypted: "
-		            "use ${VARIABLES} or set secrets_key_file",
-		            name);
-	if (name != NULL)
-		buf_printf(&change->report,
-		           "warning: the literal values of upstream \"%s\" are stored unencrypted, "
-		           "also in backups: use ${VARIABLES} or set secrets_key_file\n",
-		           name);
+	if (!check_literal_secrets(change))
+		return false;
 	if (change->policy.runs_trials)
 		revision_preview_server_warnings(change->gw, servers, change->request.check_all,
 		                                 &change->report);
@@ -763,13 +783,13 @@ static bool replaces_adoptable_files(const struct change *change)
 	if (servers == NULL || rules == NULL || (json_is_null(servers) && json_is_null(rules)))
 		return false;
 	keeps_servers = parts_equal(REVISION_SERVERS, servers, change->proposed[REVISION_SERVERS]);
-	if (keeps_servers) /* the change itself stores any literal secrets */
+	if (keeps_servers) /* the change itself stores them */
 		return !parts_equal(REVISION_RULES, rules, change->proposed[REVISION_RULES]);
 	if (revision_seals_servers(change->gw))
 		return true;
 	/* The operator may be removing a secret, which can also be in a URL or an argument. */
 	masked = secret_mask_document(servers);
-	return json_equal(masked, servers) && upstream_document_find_literal(servers) == NULL;
+	return json_equal(masked, servers) && !upstream_document_has_literals(servers);
 }
 
 static void on_files_adopted(void *arg, enum status st, uint64_t number)

@@ -349,7 +349,7 @@ static enum file_state judge_file(const struct revision_files *files, enum revis
 		return FILE_USABLE;
 	if (!sealing_is_available(gw))
 		return FILE_LACKS_KEY;
-	if (!revision_seals_servers(gw) && upstream_document_find_literal(document) != NULL)
+	if (!revision_seals_servers(gw) && upstream_document_has_literals(document))
 		return FILE_HAS_LITERALS;
 	return FILE_USABLE;
 }

@@ -360,8 +360,8 @@ static json_t *summarize_handshake(const struct upstream *up, const json_t *resu
 	json_t *instructions = json_object_get(result, "instructions");
 	const bool too_long = payload_stored_bytes(instructions).len > INSTRUCTIONS_MAX;
 
-	if (up->config->hides_descriptions || too_long || json_string_length(instructions) == 0 ||
-	    json_string_value(instructions)[0] == '\0')
+	if (upstream_config_hides_descriptions(up->config) || too_long ||
+	    json_string_length(instructions) == 0 || json_string_value(instructions)[0] == '\0')
 		instructions = NULL;
 	return json_pack("{s:O*, s:O*, s:O*, s:o*, s:s*}", "capabilities",
 	                 json_object_get(result, "capabilities"), "serverInfo",
@@ -932,9 +932,9 @@ json_t *upstream_describe_lists(const struct upstream *up)
 		}
 	}
 	describe_generation_differences(up, lines);
-	if (up->config->hides_descriptions)
-		(void)json_object_set_new(
-		    lines, "descriptions: not shared between users, as configured", json_false());
+	if (upstream_config_hides_descriptions(up->config))
+		(void)json_object_set_new(lines, "descriptions: not shared between users",
+		                          json_false());
 	if (up->config->instructions != NULL)
 		(void)json_object_set_new(lines, "instructions: replaced as configured",
 		                          json_false());

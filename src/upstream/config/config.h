@@ -116,8 +116,8 @@ struct upstream_config {
 	/* Why users cannot log in although the entry requires it, as a static "CAUSE; FIX", or
 	 * NULL. The upstream is then asked only for its lists. */
 	const char *login_problem;
-	bool hides_descriptions; /* "shareDescriptions" of "oauth" is false */
-	json_t *login;           /* the options in "oauth" (auth/oauth_client/options.h), or NULL */
+	bool shares_descriptions; /* "shareDescriptions" of "oauth" is true */
+	json_t *login; /* the options in "oauth" (auth/oauth_client/options.h), or NULL */
 
 	unsigned log_lines;    /* output lines in the current rate limit window */
 	int64_t log_window_ms; /* start of that window */
@@ -137,6 +137,12 @@ bool upstream_config_runs_alike(const struct upstream_config *one,
                                 const struct upstream_config *other);
 /* Return whether all clients of a node, or of the cluster, use the same instance. */
 bool upstream_config_is_shared(const struct upstream_config *config);
+/* Return whether the catalog has only outlines of the tools that users list, and no instructions
+ * (instance/login.h). */
+static inline bool upstream_config_hides_descriptions(const struct upstream_config *config)
+{
+	return config->needs_login && !config->shares_descriptions;
+}
 /* Return whether a second instance must not run beside the first. */
 bool upstream_config_runs_once(const struct upstream_config *config);
 

@@ -10,6 +10,7 @@
 #include "lib/base/json_text.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/secrets.h"
+#include "upstream/config/arguments.h"
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/layout.h"
@@ -96,10 +97,15 @@ static bool add_entry(struct upstream_file *file, const char *name, json_t *entr
 {
 	char cause[UPSTREAM_REASON_MAX];
 	struct upstream_config *config = NULL;
-	const enum status st = secret_mask_occurs(entry)
-	                           ? upstream_config_error(cause, mask_error, "")
-	                           : upstream_config_parse(file, name, entry, &config, cause);
+	enum status st = secret_mask_occurs(entry)
+	                     ? upstream_config_error(cause, mask_error, "")
+	                     : upstream_config_parse(file, name, entry, &config, cause);
 
+	if (st == ST_OK && file->refuses_exposure &&
+	    arguments_check_exposure(config, 0, cause) == SECRET_RECOGNIZED) {
+		upstream_config_free(config);
+		st = ST_INVALID;
+	}
 	if (st == ST_OK) {
 		assert(config != NULL);
 		queue_push(&file->configs, &config->link);

@@ -18,14 +18,15 @@ struct upstream_file {
 	char *path;                     /* "" if the node has no file */
 	const char *label;              /* for messages: path, or a static string */
 	bool checks_syntax;             /* a missing variable does not end the check of an entry */
-	json_t *json;                   /* NULL until it is loaded */
-	char *workspace;                /* value of ${workspaceFolder} */
-	bool is_project;                /* see variables_find_workspace() */
-	struct queue configs;           /* a struct upstream_config for each usable entry */
-	json_t *skipped;                /* {NAME: [STATUS, REASON]} for the other enabled entries */
-	int64_t skipped_ms;             /* when skipped was last replaced */
-	json_t *tool_sets;              /* {NAME: DEFINITION}; see config/tool_sets.h */
-	json_t *invalid_tool_sets;      /* {NAME: REASON} for those that are not served */
+	bool refuses_exposure; /* an entry with a secret in its arguments is invalid; arguments.h */
+	json_t *json;          /* NULL until it is loaded */
+	char *workspace;       /* value of ${workspaceFolder} */
+	bool is_project;       /* see variables_find_workspace() */
+	struct queue configs;  /* a struct upstream_config for each usable entry */
+	json_t *skipped;       /* {NAME: [STATUS, REASON]} for the other enabled entries */
+	int64_t skipped_ms;    /* when skipped was last replaced */
+	json_t *tool_sets;     /* {NAME: DEFINITION}; see config/tool_sets.h */
+	json_t *invalid_tool_sets; /* {NAME: REASON} for those that are not served */
 };
 
 /* Create a file that is not loaded yet. path is copied. */

@@ -228,7 +228,7 @@ static enum status read_login(struct upstream_config *config, json_t *oauth, cha
 		             "ignoring \"client_assertion\" in \"params\", which users see: use "
 		             "\"tokenParams\"");
 	st = read_options(config, kept, OAUTH_CONNECTION, &config->login, reason);
-	config->hides_descriptions = json_is_false(json_object_get(kept, "shareDescriptions"));
+	config->shares_descriptions = json_get_bool(kept, "shareDescriptions");
 	return st;
 }
 

@@ -24,6 +24,7 @@ static const struct entry_key input_keys[] = {
     {.name = "id", .secrecy = SECRECY_PUBLIC},
     {.name = "type", .secrecy = SECRECY_PUBLIC},
     {.name = "description", .secrecy = SECRECY_PUBLIC},
+    {.name = "default", .secrecy = SECRECY_SECRET},
     {0},
 };
 
@@ -130,10 +131,10 @@ static json_t *mask_array(struct masker *masker, const json_t *array, const stru
 
 	json_array_foreach (array, i, element) {
 		const char *text = json_is_string(element) ? json_string_value(element) : "";
-		const bool is_secret = follows_option && fnmatch("--[a-z]*", text, 0) != 0;
+		const bool is_value = follows_option && fnmatch("--[a-z]*", text, 0) != 0;
 
 		if (json_array_append_new(
-		        masked, mask_value(masker, element, is_secret ? &secret_key : key)) != 0)
+		        masked, mask_value(masker, element, is_value ? &secret_key : key)) != 0)
 			masker->failed = true;
 		follows_option = secret_text_is_option(text);
 	}
@@ -196,6 +197,106 @@ bool secret_mask_collect(const json_t *entry, json_t **secrets)
 
 	json_decref(mask_value(&masker, copy, &server_key));
 	return !masker.failed;
+}
+
+/* --- Finding --------------------------------------------------------------------------------- */
+
+/* One place in a document. */
+struct place {
+	json_t *value;
+	const json_t *masked;
+	const json_t *stored; /* the value that is exempt there, or NULL */
+	const struct entry_key *key;
+	const char *name;      /* of the nearest member */
+	const char *previous;  /* the preceding element of an array, or "" */
+	bool is_in_secret_key; /* such as "env", where every masked value counts */
+};
+
+static bool is_own_secret_key(const struct entry_key *key)
+{
+	return key->name != NULL && key->type != KEY_FOREIGN && key->secrecy == SECRECY_SECRET &&
+	       key->members == NULL;
+}
+
+/* Masks prefer to hide too much, but a comment or the name of a model is no reason to refuse. */
+static bool is_secret(const struct place *place)
+{
+	const char *text = json_is_string(place->value) ? json_string_value(place->value) : "";
+
+	return place->is_in_secret_key ||
+	       secret_text_names_credential(place->name, strlen(place->name)) ||
+	       secret_text_judge(place->previous, text) != SECRET_ABSENT;
+}
+
+static void find_secrets(const struct place *place, struct buf *path, json_t *found);
+
+/* NOLINTNEXTLINE(misc-no-recursion): the JSON parser limits the depth */
+static void find_in_object(const struct place *place, struct buf *path, json_t *found)
+{
+	const size_t len = path->len;
+	struct place member = {.previous = ""};
+
+	json_object_foreach (place->value, member.name, member.value) {
+		member.masked = json_object_get(place->masked, member.name);
+		member.stored = json_object_get(place->stored, member.name);
+		member.key = describe_member(place->key, member.name);
+		member.is_in_secret_key = place->is_in_secret_key || is_own_secret_key(member.key);
+		buf_printf(path, "%s%.128s", len > 0 ? "." : "",
+		           member.masked == NULL ? SECRET_MASK : member.name);
+		find_secrets(&member, path, found);
+		path->len = len;
+	}
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): the JSON parser limits the depth */
+static void find_in_array(const struct place *place, struct buf *path, json_t *found)
+{
+	const size_t len = path->len;
+	struct place element = *place;
+	size_t i;
+
+	json_array_foreach (place->value, i, element.value) {
+		const char *text = json_string_value(element.value);
+		const bool has_moved = text != NULL && json_has_str(place->stored, text);
+
+		element.masked = json_array_get(place->masked, i);
+		element.stored = has_moved ? element.value : json_array_get(place->stored, i);
+		buf_printf(path, "[%zu]", i);
+		find_secrets(&element, path, found);
+		path->len = len;
+		element.previous = text == NULL ? "" : text;
+	}
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): the JSON parser limits the depth */
+static void find_secrets(const struct place *place, struct buf *path, json_t *found)
+{
+	if (json_equal(place->value, place->masked) == 1 ||
+	    json_equal(place->value, place->stored) == 1)
+		return;
+	if (json_is_object(place->value))
+		find_in_object(place, path, found);
+	else if (json_is_array(place->value))
+		find_in_array(place, path, found);
+	else if (is_secret(place))
+		(void)json_array_append_new(found, json_text(buf_text(path)));
+}
+
+json_t *secret_mask_find_secrets(json_t *document, const json_t *stored)
+{
+	json_auto_t *masked = secret_mask_document(document);
+	const struct place root = {.value = document,
+	                           .masked = masked,
+	                           .stored = stored,
+	                           .key = &root_key,
+	                           .name = "",
+	                           .previous = ""};
+	AUTO_BUF path = buf_with_limit(SIZE_MAX);
+	json_t *found = json_array();
+
+	if (json_is_object(document))
+		find_secrets(&root, &path, found);
+	return found;
 }
 
 /* --- Restoring ------------------------------------------------------------------------------- */

@@ -21,6 +21,12 @@ json_t *secret_mask_document(json_t *document);
  * memory. */
 CHECKED bool secret_mask_collect(const json_t *entry, json_t **secrets);
 
+/* Return a new array with the place of each literal secret in a document, such as
+ * "mcpServers.db.env.PASSWORD". That is every masked value in a key that is meant for secrets, and
+ * elsewhere those that look like credentials. A value that `stored` has in the same place does not
+ * count. Either document may be NULL. */
+json_t *secret_mask_find_secrets(json_t *document, const json_t *stored);
+
 /* Return whether a mask occurs anywhere in value, which may be NULL. True if it is not UTF-8. */
 bool secret_mask_occurs(const json_t *value);
 

@@ -285,6 +285,7 @@ struct collector {
 	const char *text;
 	const char *url_end; /* of the last URL with a host, or text */
 	bool failed;
+	bool is_certain; /* a credential was found by more than its random look */
 };
 
 /* A server may quote a value from a URL as it was sent, or decoded. */
@@ -466,6 +467,7 @@ static bool collect_named(struct collector *collector, const char *word, const c
 	free(value);
 	if (!is_credential)
 		return false;
+	collector->is_certain |= len > 0;
 	collect(collector, start, len);
 	if (colon != NULL)
 		collect(collector, colon + 1, (size_t)(start + len - colon - 1));
@@ -525,6 +527,7 @@ static const char *collect_at_word(struct collector *collector, const char *word
 	if (is_user_with_password(word, len)) {
 		const char *password = word + len + 1;
 
+		collector->is_certain = true;
 		collect(collector, password, strcspn(password, "@"));
 		return password + strcspn(password, "@");
 	}
@@ -544,6 +547,7 @@ static const char *collect_at_word(struct collector *collector, const char *word
 	whole = strspn(word, is_in_url ? ALPHANUMERIC "_-+%." : ALPHANUMERIC "_-+%./");
 	if (!is_in_url && may_name_file(word, whole))
 		return word + len;
+	collector->is_certain |= redact_is_token(word, len);
 	collect(collector, word, whole);
 	return word + whole;
 }
@@ -568,6 +572,8 @@ static const char *collect_in_authority(struct collector *collector, const char 
 	colon = memchr(user, ':', (size_t)(user_end - user));
 	if (colon != NULL)
 		collect(collector, colon + 1, (size_t)(user_end - colon - 1));
+	if ((colon != NULL && colon + 1 < user_end) || redact_is_token(user, word_length(user)))
+		collector->is_certain = true;
 	if (looks_generated(user, word_length(user)))
 		collect(collector, user, strcspn(user, ":@"));
 	return user_end + strcspn(user_end, "/?#;" SPACES);
@@ -583,27 +589,72 @@ static size_t path_length(const struct collector *collector, const char *at)
 	return strcspn(at, "?:;,=@" SPACES);
 }
 
-bool secret_text_collect_credentials(json_t **secrets, const char *previous, const char *text)
+static void collect_credentials(struct collector *collector, const char *previous)
 {
-	struct collector collector = {.secrets = secrets, .text = text, .url_end = text};
+	const char *text = collector->text;
 	const char *value = skip_scheme(text);
 
 	if (secret_text_is_option(previous) &&
-	    collect_named(&collector, previous, value, strlen(value)))
-		return !collector.failed;
+	    collect_named(collector, previous, value, strlen(value)))
+		return;
 	for (const char *at = text; *at != '\0';) {
 		if (text_starts_with(at, "://"))
-			at = collect_in_authority(&collector, at);
+			at = collect_in_authority(collector, at);
 		else if (public_length(text, at) > 0)
 			at += public_length(text, at);
-		else if (path_length(&collector, at) > 0)
-			at += path_length(&collector, at);
+		else if (path_length(collector, at) > 0)
+			at += path_length(collector, at);
 		else if (word_length(at) > 0)
-			at = collect_at_word(&collector, at, word_length(at));
+			at = collect_at_word(collector, at, word_length(at));
 		else
 			at++;
 	}
+}
+
+bool secret_text_collect_credentials(json_t **secrets, const char *previous, const char *text)
+{
+	struct collector collector = {.secrets = secrets, .text = text, .url_end = text};
+
+	collect_credentials(&collector, previous);
 	return !collector.failed;
+}
+
+/* Append text without its references to variables, but with their defaults. The server itself may
+ * be a shell, so $NAME counts as one too. */
+static void strip_references(struct buf *b, const char *text)
+{
+	while (*text != '\0') {
+		const char *end =
+		    text_starts_with(text, "${") ? variables_find_closing_brace(text + 2) : NULL;
+
+		if (end != NULL) {
+			const char *fallback = memmem(text, (size_t)(end - text), ":-", 2);
+
+			if (fallback != NULL && starts_literal_default(fallback))
+				buf_bytes(b, fallback + 2, (size_t)(end - fallback - 2));
+			text = end + 1;
+		} else if (text[0] == '$' && isupper((unsigned char)text[1])) {
+			text += 1 + strspn(text + 1, UPPERCASE DIGITS "_");
+		} else {
+			buf_u8(b, (uint8_t)*text++);
+		}
+	}
+}
+
+enum secret_evidence secret_text_judge(const char *previous, const char *text)
+{
+	AUTO_BUF literal = buf_with_limit(SIZE_MAX);
+	json_auto_t *secrets = NULL;
+	struct collector collector = {.secrets = &secrets};
+
+	strip_references(&literal, text);
+	collector.text = collector.url_end = buf_text(&literal);
+	if (collector.text == NULL)
+		return SECRET_RECOGNIZED;
+	collect_credentials(&collector, previous);
+	if (json_object_size(secrets) == 0 && !collector.failed)
+		return SECRET_ABSENT;
+	return collector.is_certain ? SECRET_RECOGNIZED : SECRET_SUSPECTED;
 }
 
 bool secret_text_collect_value(json_t **secrets, const char *name, const char *value)
@@ -615,8 +666,7 @@ bool secret_text_collect_value(json_t **secrets, const char *name, const char *v
 
 /* --- Credentials that can be replaced -------------------------------------------------------- */
 
-/* Only the end of a name says what its value is: TOKEN_URL and KEYCLOAK_HOST are recipients. */
-static bool names_only_credential(const char *word, size_t len)
+bool secret_text_names_credential(const char *word, size_t len)
 {
 	static const char *const credentials[] = {
 	    "*token",    "*secret",  "*password", "*passwd",        "*passphrase", "*authorization",
@@ -695,7 +745,7 @@ static bool is_inert_argument(const char *value)
 
 static bool is_replaceable_value(const char *name, const char *value)
 {
-	if (!names_only_credential(name, strlen(name)))
+	if (!secret_text_names_credential(name, strlen(name)))
 		return false;
 	if (strstr(value, "${") != NULL)
 		return is_plain_reference(skip_scheme(value));
@@ -727,7 +777,7 @@ static struct secret_span find_replaceable(const char *at)
 		is_inert = end[0] == '@' && value[0] != '-';
 		return (struct secret_span){is_inert ? value : NULL, end, true};
 	}
-	if (value == NULL || !names_only_credential(at, len) ||
+	if (value == NULL || !secret_text_names_credential(at, len) ||
 	    !leads_to_value(at + len, (size_t)(value - at) - len))
 		return (struct secret_span){0};
 	/* NAME:VALUE may also be a host and port, or an image and its tag. */

@@ -45,6 +45,22 @@ bool secret_text_may_occur(const json_t *value, const char *wanted);
 CHECKED bool secret_text_collect_credentials(json_t **secrets, const char *previous,
                                              const char *text);
 
+/* How surely a text contains a credential, in increasing order. */
+enum secret_evidence {
+	SECRET_ABSENT,
+	SECRET_SUSPECTED,  /* a word looks randomly generated, as an ID does too */
+	SECRET_RECOGNIZED, /* by its name, its place in a URL, or the prefix of a well-known token
+	                    */
+};
+
+/* Judge a URL or argument as secret_text_collect_credentials() does. References to variables that
+ * remain in it are no credentials, but their defaults can be. */
+enum secret_evidence secret_text_judge(const char *previous, const char *text);
+
+/* Return whether the len bytes at word name a variable, header or option whose value can only be a
+ * credential. Only the end of a name says so: TOKEN_URL and KEYCLOAK_HOST are recipients. */
+bool secret_text_names_credential(const char *word, size_t len);
+
 /* Add the value of a variable or header to *secrets as secrets_add() does, and also the credentials
  * in it if it has a URL. Returns false if out of memory. */
 CHECKED bool secret_text_collect_value(json_t **secrets, const char *name, const char *value);

@@ -130,6 +130,8 @@ struct upstream {
 	bool program_found;    /* its command was found on this host */
 
 	int64_t lister_ms; /* when a lister (instance/login.h) last shared its lists, or 0 */
+	bool lists_only_for_users; /* it lists no tools without a login, but does not ask for one */
+	bool is_catalog_outlined;  /* see login_drop_descriptions() */
 	/* The users whose own lists this node has refreshed since refreshed_users_ms, as keys;
 	 * owned; may be NULL. */
 	json_t *refreshed_users;

@@ -34,6 +34,7 @@ struct output_history {
 	char last_error[256];
 	char last_stderr[256];
 	char last_denial[256];
+	char start_report[UPSTREAM_REASON_MAX]; /* of the latest failure to start or install */
 	int64_t excerpt_ms;    /* when the stderr of a crash was last logged, or 0 */
 	uint32_t excerpt_hash; /* identifies the cause of that crash */
 };
@@ -48,6 +49,13 @@ void output_history_report(const struct output_history *history, struct upstream
 	(void)snprintf(stats->last_error, sizeof stats->last_error, "%s", history->last_error);
 	(void)snprintf(stats->last_stderr, sizeof stats->last_stderr, "%s", history->last_stderr);
 	(void)snprintf(stats->last_denial, sizeof stats->last_denial, "%s", history->last_denial);
+}
+
+const char *output_history_explain(const struct output_history *history, const char *reason)
+{
+	return reason[0] != '\0' && text_starts_with(history->start_report, reason)
+	           ? history->start_report
+	           : reason;
 }
 
 /* --- Lines ----------------------------------------------------------------------------------- */
@@ -69,7 +77,7 @@ static void strip_colors(char *text)
 	*text = '\0';
 }
 
-/* A crash report shows stderr to the instance's client, so it must not depend on the secrets of
+/* The cause of a failure is shown to the instance's client, so it must not depend on the secrets of
  * other users. */
 static struct secret_set secrets_of(const struct upstream *up, struct instance_owner owner)
 {
@@ -90,8 +98,7 @@ static void clean_line(struct secret_set secrets, const char *line, size_t len,
 		*at = ' ';
 	strip_colors(ret);
 	secrets_redact(secrets, ret, REDACTED_LINE_MAX);
-	/* A truncated line may end in part of a secret. Its end is dropped whatever it contains,
-	 * because a crash report shows the line to a client that may have chosen its text. */
+	/* A truncated line may end in part of a secret, so its end is dropped. */
 	len = strlen(ret);
 	if (truncated)
 		ret[len > KEPT_LINE_MAX ? len - KEPT_LINE_MAX : 0] = '\0';
@@ -260,7 +267,9 @@ void process_output_fail(struct process_output *output, struct upstream *up,
 		open_output(output, up, owner, 0);
 	process_log_add(output->log, OUTPUT_EXIT, now_ms, report);
 	output->log = NULL;
-	/* Once a shared process has served calls, its stderr may hold another client's data. */
-	if (!was_ready || !upstream_config_is_shared(up->config) || up->set->options.local)
+	if (!was_ready)
+		memcpy(up->output->start_report, report, sizeof report);
+	/* Redaction knows only some secrets. In a local run, the caller is the operator. */
+	if (up->set->options.local)
 		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", report);
 }

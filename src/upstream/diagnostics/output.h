@@ -1,5 +1,5 @@
 /* What happens to the stderr of upstream processes: it is redacted, kept for `erlmcp-admin logs`,
- * logged at a limited rate, and quoted in crash reports. */
+ * logged at a limited rate, and quoted in crash reports. Callers see it only in a local run. */
 #ifndef UPSTREAM_DIAGNOSTICS_OUTPUT_H
 #define UPSTREAM_DIAGNOSTICS_OUTPUT_H
 
@@ -26,6 +26,10 @@ struct process_output {
 struct output_history *output_history_new(void);
 /* Fill in the upstream's last error and last line of stderr. */
 void output_history_report(const struct output_history *history, struct upstream_stats *stats);
+/* Return the cause of a failed start or installation for operators: reason, as clients get it from
+ * process_output_fail(), followed by the stderr of that failure if it is the latest one. The result
+ * is borrowed. */
+const char *output_history_explain(const struct output_history *history, const char *reason);
 
 /* Label the current process and later ones with the name of their owner's user, which the principal
  * of an OAuth user does not contain. Only the first name is used. user may be NULL. */

@@ -8,6 +8,7 @@
 #include "upstream/catalog/entries.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
+#include "upstream/instance/lists.h"
 #include "upstream/instance/state.h"
 #include "upstream/provider/result.h"
 
@@ -176,6 +177,37 @@ static json_t *outline_tools(const json_t *tools)
 	return outlines;
 }
 
+/* Otherwise, the catalog has what the upstream tells anyone. */
+static bool needs_lister(const struct upstream *up)
+{
+	return json_string_length(known_challenge(up)) > 0 || up->lists_only_for_users;
+}
+
+void login_drop_descriptions(struct upstream *up)
+{
+	struct upstream_lists update = {.is_dual = upstream_is_dual(up) ? FACT_YES : FACT_UNKNOWN};
+
+	if (up->is_catalog_outlined || !upstream_config_hides_descriptions(up->config))
+		return;
+	if (!needs_lister(up) || login_lists_only_connect(up))
+		return;
+	up->is_catalog_outlined = true;
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++) {
+		const struct list_set *known = &upstream_lists(up)->generations[gen];
+		const struct list *tools = &known->kinds[CATALOG_TOOL];
+		struct list_set *reduced = &update.generations[gen];
+
+		if (tools->state == LIST_PRESENT)
+			reduced->kinds[CATALOG_TOOL] = (struct list){
+			    .state = LIST_PRESENT, .items = outline_tools(tools->items)};
+		reduced->handshake = json_copy(known->handshake);
+		(void)json_object_del(reduced->handshake, "instructions");
+	}
+	if (upstream_update_lists(up, &update))
+		upstream_recompute_overrides(up);
+	upstream_lists_close(&update);
+}
+
 static bool serves_configured_login(const struct upstream *up)
 {
 	return up->config->needs_login && up->config->login != NULL &&
@@ -198,6 +230,8 @@ enum list_sharing login_filter_lists(struct instance *inst, struct list_set *lis
 		(void)json_object_set_new(up->set->logins, up->config->name, json_false());
 		(void)upstream_update_lists(up, &(struct upstream_lists){.login = json_false()});
 	}
+	if (!instance_is_lister(inst) && has_tools)
+		up->lists_only_for_users = json_array_size(tools->items) == 0;
 	/* Users who have tools still need "connect". Any other lists of this event are empty too.
 	 */
 	if (has_tools && json_array_size(tools->items) == 0 &&
@@ -214,7 +248,8 @@ enum list_sharing login_filter_lists(struct instance *inst, struct list_set *lis
 			list_replace(&lists->kinds[kind],
 			             (struct list){.state = LIST_PRESENT, .items = empty});
 	}
-	if (instance_is_lister(inst) && up->config->hides_descriptions && has_tools) {
+	if (instance_is_lister(inst) && upstream_config_hides_descriptions(up->config) &&
+	    has_tools) {
 		json_auto_t *outlines = outline_tools(tools->items);
 
 		list_value_replace(&tools->items, outlines);

@@ -9,7 +9,8 @@
  * A lister is an instance with one user's token, which takes no calls. It stores its lists as that
  * user's overrides, and ends. The catalog has one tool, "connect", until a lister has found tools
  * and shared them. Resources, prompts and skills may be that user's data, so they are not shared.
- * Nor are the descriptions of the tools, if "shareDescriptions" is false. */
+ * Unless "shareDescriptions" is true, neither are the instructions, and the catalog has only an
+ * *outline* of each tool: its name, types and hints. */
 #ifndef UPSTREAM_INSTANCE_LOGIN_H
 #define UPSTREAM_INSTANCE_LOGIN_H
 
@@ -43,6 +44,10 @@ enum list_sharing { IGNORE_LISTS, SHARE_PART, SHARE_ALL };
 /* Reduce the lists of an instance without a client to the part that all users may see. */
 enum list_sharing login_filter_lists(struct instance *inst, struct list_set *lists,
                                      const char *reason);
+
+/* Reduce a catalog that came from a lister to outlines, if descriptions are not to be shared. It
+ * may have been stored while they were. Does nothing until the lists or settings change again. */
+void login_drop_descriptions(struct upstream *up);
 
 /* Return whether the upstream's only tool is "connect". */
 bool login_lists_only_connect(const struct upstream *up);

@@ -549,7 +549,8 @@ void package_get_stats(const struct package *package, struct upstream_stats *sta
 	report->updated = package->ended;
 	(void)snprintf(report->version, sizeof report->version, "%s",
 	               package->current == NULL ? "" : package->current->number);
-	(void)snprintf(report->error, sizeof report->error, "%.511s", package->backoff.reason);
+	(void)snprintf(report->error, sizeof report->error, "%.511s",
+	               output_history_explain(package->upstream->output, package->backoff.reason));
 	QUEUE_EACH (struct package_version, version, versions, link) {
 		if (version->package == package && !version->current)
 			report->outdated += version->processes;

@@ -1,0 +1,108 @@
+#include "upstream/config/arguments.h"
+
+#include <mntent.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "upstream/config/config.h"
+#include "upstream/config/file.h"
+#include "upstream/config/layout.h"
+#include "upstream/core/state.h"
+
+/* If the node's process is hidden from this one, the host's /proc hides processes. */
+static FILE *open_mounts(pid_t node)
+{
+	char path[64];
+	FILE *mounts;
+
+	(void)snprintf(path, sizeof path, "/proc/%d/mounts", (int)node);
+	mounts = node == 0 ? NULL : setmntent(path, "re");
+	return mounts != NULL ? mounts : setmntent("/proc/self/mounts", "re");
+}
+
+/* A later mount on /proc covers the earlier ones. */
+static bool are_processes_hidden(pid_t node)
+{
+	FILE *mounts = open_mounts(node);
+	struct mntent mount;
+	char line[4096];
+	bool is_hidden = false;
+
+	if (mounts == NULL)
+		return false;
+	while (getmntent_r(mounts, &mount, line, sizeof line) != NULL) {
+		if (strcmp(mount.mnt_dir, "/proc") == 0)
+			is_hidden = hasmntopt(&mount, "hidepid=ptraceable") != NULL;
+	}
+	(void)endmntent(mounts);
+	return is_hidden;
+}
+
+/* A server outside the sandbox can read the others' environment too, so nothing would be gained. */
+static bool has_sandboxed_server(const struct upstream_file *file)
+{
+	const char *name;
+	json_t *entry;
+
+	json_object_foreach (upstream_config_entries(file->json), name, entry) {
+		const json_t *sandbox = json_object_get(entry, "sandbox");
+
+		if (sandbox != NULL && !json_is_false(sandbox))
+			return true;
+	}
+	return file->set->options.sandbox.by_default;
+}
+
+/* As in ${API_TOKEN}, ${env:API_TOKEN} and ${input:api-key}. written may be NULL. */
+static bool refers_to_credential(const char *written)
+{
+	for (const char *at = written; at != NULL && (at = strstr(at, "${")) != NULL;) {
+		const char *name = at + strlen("${");
+		const char *fallback = strstr(name, ":-");
+
+		at = name + strcspn(name, "}");
+		if (secret_text_names_credential(
+		        name, (size_t)((fallback != NULL && fallback < at ? fallback : at) - name)))
+			return true;
+	}
+	return false;
+}
+
+/* index is that of an argument in config->argv, and at least 1. */
+static enum secret_evidence judge_argument(const struct upstream_config *config, size_t index)
+{
+	const char *written =
+	    json_string_value(json_array_get(json_object_get(config->entry, "args"), index - 1));
+	const char *expanded = config->argv[index];
+	const bool has_value = expanded[0] != '\0' && strstr(expanded, "${") == NULL;
+
+	if (has_value && refers_to_credential(written))
+		return SECRET_RECOGNIZED;
+	return secret_text_judge(config->argv[index - 1], expanded);
+}
+
+enum secret_evidence arguments_check_exposure(const struct upstream_config *config, pid_t node,
+                                              char reason[UPSTREAM_REASON_MAX])
+{
+	enum secret_evidence worst = SECRET_ABSENT;
+	size_t position = 0;
+
+	if (config->url != NULL || config->file->set->options.local)
+		return SECRET_ABSENT;
+	for (size_t i = 1; config->argv[i] != NULL; i++) {
+		const enum secret_evidence evidence = judge_argument(config, i);
+
+		if (evidence > worst) {
+			worst = evidence;
+			position = i - 1;
+		}
+	}
+	if (worst == SECRET_ABSENT || !has_sandboxed_server(config->file) ||
+	    are_processes_hidden(node))
+		return SECRET_ABSENT;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX,
+	               "args[%zu] %s a secret, which other servers can read in /proc; move it to "
+	               "\"env\", or mount the node's /proc with hidepid=ptraceable",
+	               position, worst == SECRET_RECOGNIZED ? "contains" : "may contain");
+	return worst;
+}
