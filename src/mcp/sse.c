@@ -73,6 +73,35 @@ bool sse_event_id_parse(const char *text, size_t len, struct sse_event_id *ret)
 	return true;
 }
 
+/* Return the code point of the Unicode line separator at the start of `at`, or 0. */
+static unsigned match_line_separator(const uint8_t *at, size_t left)
+{
+	if (at[0] == 0xc2 && left >= 2 && at[1] == 0x85)
+		return 0x85;
+	if (at[0] != 0xe2 || left < 3 || at[1] != 0x80)
+		return 0;
+	return at[2] == 0xa8 || at[2] == 0xa9 ? 0x2028U + (at[2] & 1U) : 0;
+}
+
+/* In JSON, these characters occur only within strings, where an escape means the same. */
+static void append_data(struct buf *b, struct bytes_view json)
+{
+	size_t copied = 0;
+
+	for (size_t i = 0; i < json.len; i++) {
+		const unsigned separator =
+		    json.at[i] < 0xc2 ? 0 : match_line_separator(json.at + i, json.len - i);
+
+		if (separator == 0)
+			continue;
+		buf_bytes(b, json.at + copied, i - copied);
+		buf_printf(b, "\\u%04x", separator);
+		copied = i + (separator == 0x85 ? 2 : 3);
+	}
+	if (copied < json.len)
+		buf_bytes(b, json.at + copied, json.len - copied);
+}
+
 void sse_append_named_event(struct buf *b, const char *name, const char *id, int retry_ms,
                             struct bytes_view data)
 {
@@ -83,7 +112,7 @@ void sse_append_named_event(struct buf *b, const char *name, const char *id, int
 	if (name != NULL)
 		buf_printf(b, "event: %s\n", name);
 	buf_printf(b, "data: ");
-	buf_bytes(b, data.at, data.len);
+	append_data(b, data);
 	buf_printf(b, "\n\n");
 }
 

@@ -38,7 +38,8 @@ void sse_event_id_format(const struct sse_event_id *id, const char *suffix,
 bool sse_event_id_parse(const char *text, size_t len, struct sse_event_id *ret);
 
 /* Append an SSE event to b. name and id are omitted if NULL, and the client's reconnection
- * delay is omitted if retry_ms is negative. data must be a single line and may be empty. */
+ * delay is omitted if retry_ms is negative. data must be a single line of JSON or ASCII, and may be
+ * empty. U+0085, U+2028 and U+2029 are escaped, because some clients end a line at them. */
 void sse_append_named_event(struct buf *b, const char *name, const char *id, int retry_ms,
                             struct bytes_view data);
 /* Like sse_append_named_event(), for a JSON-RPC message or, if data is empty, a priming event.
