@@ -60,13 +60,13 @@ static void deliver_headers(void *arg, const char *session)
 {
 	const struct upstream_request *request = arg;
 	const struct http_client *client = request->client;
-	const struct http_client_head head = {request->status_code,
-	                                      request->is_stream ? "text/event-stream"
-	                                                         : "application/json",
-	                                      session,
-	                                      "",
-	                                      "",
-	                                      ""};
+	const struct http_client_head head = {.code = request->status_code,
+	                                      .type = request->is_stream ? "text/event-stream"
+	                                                                 : "application/json",
+	                                      .session = session,
+	                                      .location = "",
+	                                      .server = "",
+	                                      .challenge = ""};
 
 	if (client == NULL)
 		return;

@@ -148,15 +148,10 @@ static void export_if_due(void *arg)
 static void on_headers(void *arg, uint64_t request_id, const struct http_client_head *head)
 {
 	struct tracer *t = arg;
-	char *end;
-	const long long seconds = strtoll(head->retry_after, &end, 10);
 
 	(void)request_id;
 	t->http_status = head->code;
-	if (*end == '\0' && seconds > 0)
-		t->retry_after_ms = seconds < t->config->retry_limit_ms / 1000
-		                        ? seconds * 1000
-		                        : t->config->retry_limit_ms;
+	t->retry_after_ms = head->retry_after_ms;
 }
 
 static void on_body(void *arg, uint64_t request_id, const void *bytes, size_t len)

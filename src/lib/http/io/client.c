@@ -28,6 +28,8 @@
  * that cannot be resent, its outcome is unknown. libcurl may round the idle time down. */
 enum { AT_MOST_ONCE_IDLE_MAX_S = 3 };
 
+enum { RETRY_AFTER_MAX_S = 86400 };
+
 enum { TRANSFER_BUCKETS = 251 }; /* a prime, because pointers are aligned */
 
 /* Hundreds of handshakes and lists can become ready together. Without a limit, they would keep the
@@ -180,15 +182,39 @@ static long get_info_long(const struct http_transfer *t, CURLINFO what)
 	return n;
 }
 
+static int64_t get_retry_after_ms(const struct http_transfer *t)
+{
+	curl_off_t seconds = 0;
+
+	(void)curl_easy_getinfo(t->easy, CURLINFO_RETRY_AFTER, &seconds);
+	if (seconds < 0) /* a date in the past */
+		return 0;
+	return (seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S) * 1000;
+}
+
+/* A server may send one header for each authentication scheme (RFC 9110, 11.6.1). */
+static const char *join_challenges(const struct http_transfer *t, struct buf *joined)
+{
+	struct curl_header *h;
+
+	for (size_t i = 0;
+	     curl_easy_header(t->easy, "WWW-Authenticate", i, CURLH_HEADER, -1, &h) == CURLHE_OK;
+	     i++)
+		buf_printf(joined, "%s%s", i == 0 ? "" : ", ", h->value);
+	return joined->len == 0 || buf_text(joined) == NULL ? "" : buf_text(joined);
+}
+
 static void deliver_headers(const struct http_client_ops *ops, const struct http_transfer *t)
 {
+	AUTO_BUF challenges = buf_with_limit(SIZE_MAX);
 	const struct http_client_head head = {
 	    .code = (unsigned)get_info_long(t, CURLINFO_RESPONSE_CODE),
 	    .type = get_response_header(t, "Content-Type"),
 	    .session = get_response_header(t, "Mcp-Session-Id"),
 	    .location = get_response_header(t, "Location"),
-	    .retry_after = get_response_header(t, "Retry-After"),
-	    .challenge = get_response_header(t, "WWW-Authenticate"),
+	    .server = get_response_header(t, "Server"),
+	    .challenge = join_challenges(t, &challenges),
+	    .retry_after_ms = get_retry_after_ms(t),
 	};
 
 	ops->on_headers(t->arg, t->id, &head);
@@ -267,6 +293,19 @@ static bool should_pause(const struct http_transfer *t)
 	       t->received >= HTTP_CLIENT_PAUSE_THRESHOLD;
 }
 
+/* Whether libcurl has read none of an at-most-once request's body, without which it cannot run. */
+static bool body_is_unsent(const struct http_transfer *t)
+{
+	return t->request.len > 0 && t->sent == 0;
+}
+
+static bool may_have_arrived(const struct http_transfer *t)
+{
+	if (body_is_unsent(t) && !t->headers_received)
+		return false;
+	return t->was_resent || get_info_long(t, CURLINFO_REQUEST_SIZE) > 0;
+}
+
 /* Run the transfer's pending callbacks, and free it if it has finished. */
 static void run_transfer_callbacks(struct http_transfer *t)
 {
@@ -281,8 +320,7 @@ static void run_transfer_callbacks(struct http_transfer *t)
 		ops.on_body(t->arg, t->id, body.base, body.len);
 	buf_close(&body);
 	if (t->finished && t->arg != NULL)
-		ops.on_complete(t->arg, t->id, failure_text(t),
-		                t->was_resent || get_info_long(t, CURLINFO_REQUEST_SIZE) > 0);
+		ops.on_complete(t->arg, t->id, failure_text(t), may_have_arrived(t));
 	if (t->finished) {
 		transfer_free(t);
 	} else if (t->compressed && should_pause(t)) {
@@ -314,7 +352,9 @@ static bool restart_on_new_connection(struct http_transfer *t)
 /* Return whether a repeatable request has had no response on a connection from the pool. */
 static bool may_resend(const struct http_transfer *t)
 {
-	return !t->at_most_once && !t->was_resent && !t->socket_opened &&
+	const bool is_repeatable = !t->at_most_once || body_is_unsent(t);
+
+	return is_repeatable && !t->was_resent && !t->socket_opened &&
 	       get_info_long(t, CURLINFO_HEADER_SIZE) == 0;
 }
 
@@ -642,27 +682,23 @@ static bool is_overdue(const struct http_transfer *t)
 	       may_resend(t);
 }
 
-/* If a connection has gone silent under repeatable requests, send them on new ones. Close it unless
- * it has an at-most-once request, which can only gain from waiting. */
+/* If a connection has gone silent under repeatable requests, close it and send them on new ones.
+ * An at-most-once request has a connection to itself, and can only gain from waiting. */
 static void abandon_if_silent(struct http_client *c, curl_socket_t fd)
 {
 	union address local;
 	union address remote;
-	bool may_close = true;
+	bool is_open = true;
 
 	if (!net_socket_is_silent(fd, c->config.connect_timeout_ms) ||
 	    !net_socket_addresses(fd, &local, &remote))
 		return;
-	QUEUE_EACH (const struct http_transfer, t, &c->transfers, link) {
-		if (get_info_long(t, CURLINFO_LOCAL_PORT) == address_port(&local))
-			may_close = may_close && (t->finished || !t->at_most_once);
-	}
 	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
 		if (!is_overdue(t) || get_info_long(t, CURLINFO_LOCAL_PORT) != address_port(&local))
 			continue;
-		if (may_close) /* libcurl would keep an HTTP/2 connection in its pool */
+		if (is_open) /* libcurl would keep an HTTP/2 connection in its pool */
 			(void)shutdown(fd, SHUT_RDWR);
-		may_close = false;
+		is_open = false;
 		t->result = CURLE_RECV_ERROR;
 		t->finished = !resend_on_new_connection(t);
 		mark_pending(t);
@@ -717,11 +753,14 @@ static bool has_header(const struct curl_slist *list, const char *line)
 /* Convert newline-separated headers to a libcurl list, except that the values of Cookie headers are
  * joined in `cookies`. Of other headers with one name, only the first is sent. Returns NULL if out
  * of memory. */
-static struct curl_slist *build_header_list(const char *headers, struct buf *cookies)
+static struct curl_slist *build_header_list(const struct http_client_request *q,
+                                            struct buf *cookies)
 {
 	static const char cookie[] = "Cookie: ";
-	/* Disable "Expect: 100-continue", which would delay large bodies. */
-	struct curl_slist *list = curl_slist_append(NULL, "Expect:");
+	const char *headers = q->headers;
+	/* By default, libcurl would delay every large body. */
+	struct curl_slist *list =
+	    curl_slist_append(NULL, q->expects_continue ? "Expect: 100-continue" : "Expect:");
 
 	while (list != NULL && *headers != '\0') {
 		const size_t len = strcspn(headers, "\n");
@@ -938,17 +977,16 @@ static void set_certificate_options(struct http_transfer *t, const struct http_c
 static void set_connection_options(struct http_transfer *t, const struct http_client_request *q)
 {
 	const struct http_client_config *config = &t->client->config;
+	const bool multiplex = config->multiplex && !q->at_most_once;
 	CURL *e = t->easy;
 
 	(void)curl_easy_setopt(e, CURLOPT_PROTOCOLS_STR, "http,https");
 	(void)curl_easy_setopt(e, CURLOPT_USERAGENT, "erlmcp/" ERLMCP_VERSION);
-	(void)curl_easy_setopt(
-	    e, CURLOPT_HTTP_VERSION,
-	    (long)(config->multiplex ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_1_1));
+	(void)curl_easy_setopt(e, CURLOPT_HTTP_VERSION,
+	                       (long)(multiplex ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_1_1));
 	/* Only a TLS handshake tells libcurl early whether a new connection can be shared. Without
 	 * one, a request would wait for another to finish, which a GET stream never does. */
-	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT,
-	                       config->multiplex && url_is_https(q->url) ? 1L : 0L);
+	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, multiplex && url_is_https(q->url) ? 1L : 0L);
 	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT,
 	                       q->at_most_once && !config->multiplex ? 1L : 0L);
 	if (q->at_most_once)
@@ -996,7 +1034,7 @@ static bool set_header_options(struct http_transfer *t, const struct http_client
 	AUTO_BUF cookies = buf_with_limit(SIZE_MAX);
 	bool ok;
 
-	t->headers = build_header_list(q->headers, &cookies);
+	t->headers = build_header_list(q, &cookies);
 	(void)curl_easy_setopt(t->easy, CURLOPT_HTTPHEADER, t->headers);
 	if (cookies.len > 0)
 		(void)curl_easy_setopt(t->easy, CURLOPT_COOKIE, buf_text(&cookies));

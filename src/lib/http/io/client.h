@@ -29,11 +29,13 @@ enum {
 /* Status and selected headers of an HTTP response. Absent headers are empty strings. */
 struct http_client_head {
 	unsigned code;
-	const char *type;        /* Content-Type */
-	const char *session;     /* Mcp-Session-Id */
-	const char *location;    /* Location */
-	const char *retry_after; /* Retry-After */
-	const char *challenge;   /* WWW-Authenticate */
+	const char *type;      /* Content-Type */
+	const char *session;   /* Mcp-Session-Id */
+	const char *location;  /* Location */
+	const char *server;    /* Server */
+	const char *challenge; /* all WWW-Authenticate headers, joined with commas */
+	/* The delay that Retry-After asks for in seconds or as a date, at most a day; or 0. */
+	int64_t retry_after_ms;
 };
 
 /* HTTP client callbacks. on_headers, on_body and on_complete receive the request's arg and ID, and
@@ -43,7 +45,7 @@ struct http_client_ops {
 	void (*on_headers)(void *arg, uint64_t request_id, const struct http_client_head *head);
 	void (*on_body)(void *arg, uint64_t request_id, const void *bytes, size_t len);
 	/* The request has finished. failure is an error message, or NULL if the response is
-	 * complete. sent is true if any part of the request was transmitted. */
+	 * complete. sent is true if the server may have received enough to act on the request. */
 	void (*on_complete)(void *arg, uint64_t request_id, const char *failure, bool sent);
 	/* Called with batch_arg after all pending callbacks have run. It may start and cancel
 	 * requests. May be NULL. */
@@ -84,8 +86,14 @@ struct http_client_request {
 	int64_t timeout_ms;     /* for the whole request; 0 means no limit */
 	const char *ca_file;    /* overrides http_client_config.ca_file, unless NULL */
 	const char *client_pem; /* TLS client certificate chain and its key in PEM, or NULL */
-	/* never resend the request, even if a reused connection turns out to be closed */
+	/* Never resend the request once the server may have its body, even if a reused connection
+	 * turns out to be closed. It uses HTTP/1.1, because libcurl does not tell a stream that an
+	 * HTTP/2 server has refused (RFC 9113, 8.7) from one that was lost. */
 	bool at_most_once;
+	/* With at_most_once: send the body only when the server has asked for it (RFC
+	 * 9110, 10.1.1). This takes a round trip, but the request survives crossing the close of an
+	 * idle connection. */
+	bool expects_continue;
 	json_t
 	    *cookies; /* jar (lib/http/io/cookies.h), shared by reference; NULL disables cookies */
 	enum cookie_access cookie_access;

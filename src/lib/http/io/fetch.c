@@ -1,8 +1,23 @@
 #include "lib/http/io/fetch.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include <uv.h>
+
+static void keep_header(struct http_fetch *fetch, const char *name, const char *value, char *ret,
+                        size_t size)
+{
+	const size_t len = strlen(value);
+
+	if (len < size) {
+		memcpy(ret, value, len + 1);
+		return;
+	}
+	(void)snprintf(fetch->failure, sizeof fetch->failure,
+	               "the %s header has %zu bytes; the limit is %zu", name, len, size - 1);
+	fetch->complete = fetch->sent = true;
+}
 
 static void on_headers(struct http_pool_user *user, uint64_t request_id,
                        const struct http_client_head *head)
@@ -11,8 +26,13 @@ static void on_headers(struct http_pool_user *user, uint64_t request_id,
 
 	(void)request_id;
 	fetch->code = head->code;
-	(void)snprintf(fetch->challenge, sizeof fetch->challenge, "%s", head->challenge);
-	(void)snprintf(fetch->location, sizeof fetch->location, "%s", head->location);
+	fetch->retry_after_ms = head->retry_after_ms;
+	if (head->code == 401)
+		keep_header(fetch, "WWW-Authenticate", head->challenge, fetch->challenge,
+		            sizeof fetch->challenge);
+	if (head->code / 100 == 3)
+		keep_header(fetch, "Location", head->location, fetch->location,
+		            sizeof fetch->location);
 }
 
 static void on_complete(struct http_pool_user *user, uint64_t request_id, const char *failure,

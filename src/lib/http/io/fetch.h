@@ -10,8 +10,9 @@
 enum {
 	HTTP_FETCH_TIMEOUT_MS = 10000, /* if the request has no timeout */
 	HTTP_FETCH_FAILURE_SIZE = 256,
-	HTTP_FETCH_CHALLENGE_SIZE = 2048,
-	HTTP_FETCH_LOCATION_SIZE = 2048,
+	/* A redirect or a 401 whose header does not fit is a failure. */
+	HTTP_FETCH_CHALLENGE_SIZE = 8192,
+	HTTP_FETCH_LOCATION_SIZE = 4096,
 };
 
 /* A fetch and its outcome. Embed it, zero-initialized, in the caller's state. */
@@ -19,8 +20,9 @@ struct http_fetch {
 	char failure[HTTP_FETCH_FAILURE_SIZE];     /* why there is no complete response, or "" */
 	bool sent;                                 /* the request may have reached the server */
 	unsigned code;                             /* HTTP status */
-	char challenge[HTTP_FETCH_CHALLENGE_SIZE]; /* WWW-Authenticate, truncated, or "" */
-	char location[HTTP_FETCH_LOCATION_SIZE];   /* Location, likewise */
+	char challenge[HTTP_FETCH_CHALLENGE_SIZE]; /* WWW-Authenticate of a 401, or "" */
+	char location[HTTP_FETCH_LOCATION_SIZE];   /* Location of a redirect, or "" */
+	int64_t retry_after_ms;                    /* see struct http_client_head */
 	struct buf body;
 
 	/* Private. */

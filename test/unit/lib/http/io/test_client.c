@@ -17,7 +17,9 @@
 
 #include <uv.h>
 
+#include "lib/http/io/fetch.h"
 #include "lib/net/limits.h"
+
 #include "testing.h"
 
 enum { CONNECTIONS = 2 };
@@ -324,6 +326,35 @@ TEST(at_most_once_request_on_shared_connection_is_not_retried)
 		fixture_close(&s);
 		stop_server(&server);
 		assert_int_equal(server.requests, once ? 2 : 3);
+	}
+}
+
+TEST(fetch_keeps_every_challenge_or_names_the_limit)
+{
+	for (int len = 4000; len <= 9000; len += 5000) {
+		AUTO_BUF response = buf_with_limit(SIZE_MAX);
+		const char *responses[] = {NULL, NULL};
+		struct http_client_request request = {.method = "GET", .headers = ""};
+		struct http_fetch fetch = {.code = 0};
+		struct scripted_server server;
+
+		buf_printf(&response,
+		           "HTTP/1.1 401 No\r\nWWW-Authenticate: Basic\r\nRetry-After: 7\r\n"
+		           "WWW-Authenticate: Bearer scope=%0*d\r\nContent-Length: 0\r\n\r\n",
+		           len, 1);
+		responses[0] = buf_text(&response);
+		start_server(&server, responses);
+		request.url = server.url;
+		http_fetch_blocking(&fetch, &request, 1);
+		assert_int_equal(fetch.retry_after_ms, 7000);
+		assert_int_equal(strlen(fetch.challenge),
+		                 len == 4000 ? strlen("Basic, Bearer scope=") + 4000 : 0);
+		assert_string_equal(
+		    fetch.failure,
+		    len == 4000 ? ""
+		                : "the WWW-Authenticate header has 9020 bytes; the limit is 8191");
+		http_fetch_close(&fetch);
+		stop_server(&server);
 	}
 }
 
