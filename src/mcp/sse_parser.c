@@ -1,17 +1,22 @@
 #include "mcp/sse_parser.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 void sse_parser_init(struct sse_parser *parser, size_t data_max)
 {
 	memset(parser, 0, sizeof *parser);
 	parser->retry_ms = -1;
+	buf_init(&parser->last_id, SSE_PARSER_ID_MAX);
+	buf_init(&parser->id, SSE_PARSER_ID_MAX);
 	buf_init(&parser->line, data_max);
 	buf_init(&parser->data, data_max);
 }
 
 void sse_parser_close(struct sse_parser *parser)
 {
+	buf_close(&parser->last_id);
+	buf_close(&parser->id);
 	buf_close(&parser->line);
 	buf_close(&parser->data);
 }
@@ -33,8 +38,20 @@ void sse_parser_restart(struct sse_parser *parser)
 {
 	clear_buffer(&parser->line);
 	clear_buffer(&parser->data);
-	memcpy(parser->id, parser->last_id, sizeof parser->id);
+	parser->has_id = parser->has_data = parser->has_line = false;
 	parser->dispatched = parser->after_cr = false;
+}
+
+const char *sse_parser_last_id(const struct sse_parser *parser)
+{
+	if (buf_status(&parser->last_id) != ST_OK)
+		return NULL;
+	return parser->last_id.len == 0 ? "" : (const char *)parser->last_id.base;
+}
+
+void sse_parser_forget_id(struct sse_parser *parser)
+{
+	clear_buffer(&parser->last_id);
 }
 
 enum status sse_parser_status(const struct sse_parser *parser)
@@ -60,17 +77,17 @@ static bool match_field(struct bytes_view line, const char *name, struct bytes_v
 	return true;
 }
 
-/* Parse a retry field. Values that are not all digits or exceed one day are ignored. */
+/* Parse a retry field. A value that is not all digits is ignored. */
 static void parse_retry(struct sse_parser *parser, struct bytes_view value)
 {
 	int64_t ms = 0;
 
 	for (size_t i = 0; i < value.len; i++) {
-		if (value.at[i] < '0' || value.at[i] > '9' || ms > SSE_RETRY_MAX_MS)
+		if (value.at[i] < '0' || value.at[i] > '9')
 			return;
-		ms = ms * 10 + (value.at[i] - '0');
+		ms = MIN(ms * 10 + (value.at[i] - '0'), SSE_RETRY_MAX_MS);
 	}
-	if (value.len > 0 && ms <= SSE_RETRY_MAX_MS)
+	if (value.len > 0)
 		parser->retry_ms = ms;
 }
 
@@ -79,15 +96,15 @@ static void parse_field(struct sse_parser *parser, struct bytes_view line)
 	struct bytes_view value;
 
 	if (match_field(line, "data", &value)) {
-		/* Join the data lines of an event with newlines, which are insignificant in
-		 * JSON. */
-		if (parser->data.len > 0)
+		if (parser->has_data)
 			buf_u8(&parser->data, '\n');
 		buf_bytes(&parser->data, value.at, value.len);
-	} else if (match_field(line, "id", &value) && memchr(value.at, 0, value.len) == NULL &&
-	           value.len < sizeof parser->id) {
-		memcpy(parser->id, value.at, value.len);
-		parser->id[value.len] = '\0';
+		parser->has_data = true;
+	} else if (match_field(line, "id", &value) && memchr(value.at, 0, value.len) == NULL) {
+		clear_buffer(&parser->id);
+		buf_bytes(&parser->id, value.at, value.len);
+		(void)buf_text(&parser->id); /* terminates it */
+		parser->has_id = true;
 	} else if (match_field(line, "retry", &value)) {
 		parse_retry(parser, value);
 	}
@@ -98,12 +115,13 @@ static bool read_line(struct sse_parser *parser, struct cursor *input, struct by
 {
 	size_t n = 0;
 
-	if (parser->after_cr && input->left > 0 && input->at[0] == '\n') {
+	if (input->left == 0)
+		return false;
+	if (parser->after_cr && input->at[0] == '\n') {
 		input->at++;
 		input->left--;
 	}
-	if (input->left > 0)
-		parser->after_cr = false;
+	parser->after_cr = false;
 	while (n < input->left && input->at[n] != '\n' && input->at[n] != '\r')
 		n++;
 	*ret = (struct bytes_view){input->at, n};
@@ -121,6 +139,26 @@ static bool read_line(struct sse_parser *parser, struct cursor *input, struct by
 	return true;
 }
 
+static struct bytes_view skip_byte_order_mark(struct bytes_view line)
+{
+	enum { MARK_LEN = 3 };
+
+	if (line.len < MARK_LEN || memcmp(line.at, "\xef\xbb\xbf", MARK_LEN) != 0)
+		return line;
+	return (struct bytes_view){line.at + MARK_LEN, line.len - MARK_LEN};
+}
+
+static void end_event(struct sse_parser *parser)
+{
+	if (parser->has_id) {
+		const struct buf earlier = parser->last_id;
+
+		parser->last_id = parser->id;
+		parser->id = earlier;
+	}
+	parser->has_id = parser->has_data = false;
+}
+
 bool sse_parser_next(struct sse_parser *parser, struct cursor *input, struct bytes_view *ret)
 {
 	struct bytes_view line;
@@ -129,15 +167,16 @@ bool sse_parser_next(struct sse_parser *parser, struct cursor *input, struct byt
 		clear_buffer(&parser->data);
 	parser->dispatched = false;
 	while (sse_parser_status(parser) == ST_OK && read_line(parser, input, &line)) {
-		const bool end_of_event = line.len == 0;
-
 		if (sse_parser_status(parser) != ST_OK)
 			break;
+		if (!parser->has_line)
+			line = skip_byte_order_mark(line);
+		parser->has_line = true;
 		parse_field(parser, line);
 		clear_buffer(&parser->line);
-		if (!end_of_event)
+		if (line.len > 0)
 			continue;
-		memcpy(parser->last_id, parser->id, sizeof parser->last_id);
+		end_event(parser);
 		if (parser->data.len == 0)
 			continue;
 		parser->dispatched = true;

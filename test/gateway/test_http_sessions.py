@@ -178,6 +178,7 @@ def wait_for_update(user, node, upstream, session):
 def test_crashes_and_restarts():
     """each `state` keeps its sessions apart and alive through crashes and a rolling restart"""
     with Counter() as web, Counter() as per_user, Counter() as single:
+        web.session_id_length = single.session_id_length = 8192  # such as a JWT
         with Cluster(
             web={"url": web.url},
             user={"url": per_user.url, "state": "user"},

@@ -130,7 +130,7 @@ class BridgedGateway(Gateway):
 
 @pytest.mark.timing
 def test_write_outlasts_a_silent_connection():
-    """a read leaves an HTTP/2 connection that drops packets, without ending the write on it"""
+    """a read leaves an HTTP/2 connection that drops packets, and a write outlasts the silence"""
     released = threading.Event()
     host, port = "10.77.0.254", 8443
     # This marks new connections, and drops the packets of the others.

@@ -94,7 +94,8 @@ static void on_headers(void *arg, uint64_t request_id, const struct http_client_
 	const struct mcp_http_headers headers = {.status_code = h->code,
 	                                         .content_type = h->type,
 	                                         .session_id = h->session,
-	                                         .location = h->location};
+	                                         .location = h->location,
+	                                         .retry_after_ms = h->retry_after_ms};
 
 	if (h->code == 401)
 		reload_token(d);

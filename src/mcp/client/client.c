@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/backoff.h"
@@ -60,6 +61,7 @@ struct request {
 	enum request_kind kind;
 	struct mcp_list *list; /* REQUEST_LIST: the list that it fetches */
 	int64_t deadline_ms;
+	int64_t not_before_ms;   /* see mcp_client_delay_request() */
 	int64_t deadline_max_ms; /* how far progress can extend deadline_ms; 0 before the first */
 	/* Set if output that looked like a malformed response has arrived: the request fails at
 	 * this time with `rejection` (owned), unless a valid response follows. */
@@ -308,6 +310,7 @@ static void client_write_request(struct mcp_client *c, struct request *r, json_t
 	                                             .id = json_integer((json_int_t)r->id),
 	                                             .params = params},
 	                                     .request_id = r->id,
+	                                     .deadline_ms = r->deadline_ms,
 	                                     .read_only = r->read_only,
 	                                     .is_extension = r->is_extension,
 	                                     .headers = r->headers};
@@ -538,7 +541,7 @@ static bool schedule_resubscription(struct request *r, int64_t now_ms)
 	if (r->subscription_uri == NULL || r->rejection != NULL)
 		return false;
 	r->resend_delay_ms = backoff_next(r->resend_delay_ms, INITIAL_DELAY_MS, INT64_MAX);
-	r->resend_ms = now_ms + r->resend_delay_ms;
+	r->resend_ms = MAX(now_ms + r->resend_delay_ms, r->not_before_ms);
 	return r->resend_ms < r->deadline_ms;
 }
 
@@ -1627,6 +1630,7 @@ static void complete_request(struct mcp_client *c, int64_t now_ms, struct reques
                              json_t *result, const json_t *error)
 {
 	const enum request_kind kind = r->kind;
+	const int64_t not_before_ms = r->not_before_ms;
 	struct mcp_list *list = r->list;
 
 	client_free_request(c, r);
@@ -1640,6 +1644,10 @@ static void complete_request(struct mcp_client *c, int64_t now_ms, struct reques
 		client_sessionless_handle_listen_end(c, now_ms, error);
 	else if (kind == REQUEST_PING)
 		c->ping_pending = false;
+	if (kind == REQUEST_LIST)
+		list->due_ms = MAX(list->due_ms, not_before_ms);
+	if (kind == REQUEST_LISTEN)
+		c->listen_due_ms = MAX(c->listen_due_ms, not_before_ms);
 }
 
 uint64_t mcp_client_read_own_id(const json_t *id)
@@ -1698,6 +1706,19 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 		complete_request(c, now_ms, r, result, m->error);
 }
 
+void mcp_client_delay_request(struct mcp_client *c, uint64_t id, int64_t until_ms)
+{
+	struct request *r = client_find_request_by_id(c, id);
+	struct request *call;
+
+	if (r == NULL)
+		return;
+	r->not_before_ms = until_ms;
+	call = r->kind == REQUEST_TASK ? find_call(c, NULL, r->handle) : r;
+	if (call != NULL && call->task.id != NULL)
+		call->task.poll_ms = until_ms;
+}
+
 void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason,
                              bool not_executed)
 {
@@ -1718,6 +1739,7 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 	} else {
 		e = client_emit_event(c, CLIENT_EV_REQUEST_LOST, NULL);
 		e->request = r->handle;
+		e->must_wait = r->not_before_ms > now_ms;
 		/* The transport knows only this message, but an earlier round may have had effects.
 		 */
 		e->not_executed =
@@ -2438,11 +2460,13 @@ size_t mcp_client_shed_lists(struct mcp_client *c)
 	return bytes;
 }
 
-enum mcp_request_waiter mcp_client_request_waiter(struct mcp_client *c, uint64_t id)
+enum mcp_request_waiter mcp_client_request_waiter(struct mcp_client *c, uint64_t id,
+                                                  int64_t *ret_deadline_ms)
 {
 	const struct request *r = client_find_request_by_id(c, id);
 
 	if (r == NULL)
 		return MCP_WAITER_NONE;
+	*ret_deadline_ms = r->deadline_ms;
 	return r->kind == REQUEST_CALL ? MCP_WAITER_CALL : MCP_WAITER_CLIENT;
 }

@@ -74,6 +74,7 @@ struct mcp_client_event {
 	const struct mcp_outgoing *message; /* its request_id is the JSON-RPC ID */
 	char reason[MCP_CLIENT_REASON_MAX];
 	bool not_executed; /* the server is known not to have started the request */
+	bool must_wait;    /* the server has asked for a delay before it is resent */
 	/* Of the lists, which is MCP_GENERATION_SESSION unless the server is dual; or of the input
 	 * request, for which a server of 2026-07-28 does not wait. */
 	enum mcp_generation generation;
@@ -149,6 +150,9 @@ void mcp_client_feed_message(struct mcp_client *c, int64_t now_ms,
  * already completed. */
 void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason,
                              bool not_executed);
+/* Before mcp_client_fail_request(): report that the server has asked not to get that request again
+ * before until_ms. The client then delays its own repetition of a list, subscription or poll. */
+void mcp_client_delay_request(struct mcp_client *c, uint64_t id, int64_t until_ms);
 /* Put the client in the failed state: ignore all further input and emit CLIENT_EV_FAILED with a
  * copy of reason. */
 void mcp_client_fail(struct mcp_client *c, const char *reason);
@@ -263,7 +267,9 @@ enum mcp_request_waiter {
 	MCP_WAITER_CALL,
 };
 
-/* Return who waits for the request that was sent with this JSON-RPC ID. */
-enum mcp_request_waiter mcp_client_request_waiter(struct mcp_client *c, uint64_t id);
+/* Return who waits for the request that was sent with this JSON-RPC ID. If someone does, store
+ * its current deadline in *ret_deadline_ms. */
+enum mcp_request_waiter mcp_client_request_waiter(struct mcp_client *c, uint64_t id,
+                                                  int64_t *ret_deadline_ms);
 
 #endif

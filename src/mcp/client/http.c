@@ -20,8 +20,9 @@
  * mcp_http_on_complete() chooses one of two retry policies:
  *
  *   upstream_on_complete()  For any MCP server. An attempt is repeated only if it was not sent or
- *                           was refused, for a few seconds, and a broken stream is resumed. The
- *                           transport closes if the server stays unreachable or loses the session.
+ *                           was refused, for a few seconds or after the delay that the server asks
+ *                           for, and a broken stream is resumed. The transport closes if the server
+ *                           stays unreachable or loses the session.
  *   cluster_on_complete()   For an erlmcp cluster, which deduplicates calls. An attempt that is
  *                           interrupted, or gets 429 or 502 to 504, is repeated on any node: first
  *                           at once, and then with backoff. A lost session is replaced.
@@ -56,9 +57,9 @@
 #include "mcp/sse_parser.h"
 
 enum {
-	HEADER_VALUE_SIZE = 256,  /* buffer for a session ID or protocol version */
-	HEADERS_KEEP_MAX = 8192,  /* a larger buffer, as for x-mcp-header, is freed after use */
-	REDIRECTS_MAX = 5,        /* limit on consecutive redirects */
+	VERSION_MAX = 255,       /* bytes; the MCP client rejects a version that it does not know */
+	HEADERS_KEEP_MAX = 8192, /* a larger buffer, as for x-mcp-header, is freed after use */
+	REDIRECTS_MAX = 5,       /* limit on consecutive redirects */
 	BACKOFF_INITIAL_MS = 100, /* first delay before resending a request; doubles each time */
 	STREAM_STABLE_MS = 10000, /* a stream that lasts this long resets the backoff */
 	BATCH_MAX = 1024,         /* messages per JSON-RPC batch; each is copied and queued */
@@ -91,10 +92,10 @@ struct mcp_http {
 	enum handshake handshake;
 	bool muted; /* see mcp_http_set_listening() */
 	char url[SERVER_URL_MAX];
-	char endpoint[SERVER_URL_MAX];      /* POST URL for legacy SSE; empty until announced */
-	char session_id[HEADER_VALUE_SIZE]; /* Mcp-Session-Id, or empty */
-	char version[HEADER_VALUE_SIZE];    /* protocol version; empty until negotiated */
-	uint64_t last_http_id;              /* most recently assigned HTTP request ID */
+	char endpoint[SERVER_URL_MAX]; /* POST URL for legacy SSE; empty until announced */
+	char *session_id;              /* Mcp-Session-Id, or empty; owned */
+	char *version;                 /* protocol version; empty until negotiated; owned */
+	uint64_t last_http_id;         /* most recently assigned HTTP request ID */
 	struct prng random;
 	int64_t now_ms;
 	struct queue messages;
@@ -103,15 +104,21 @@ struct mcp_http {
 	struct http_actions actions;
 	struct buf headers;         /* headers of the most recent request */
 	struct http_message *check; /* in `messages`: the request of a session check, or NULL */
-	char check_session_id[HEADER_VALUE_SIZE]; /* of the session that the check created */
-	bool lists_tools;                         /* tools/list has succeeded */
-	bool had_server_stream; /* the server has accepted a standalone GET stream */
+	char *check_session_id;     /* of the session that the check created, or empty; owned */
+	bool lists_tools;           /* tools/list has succeeded */
+	bool had_server_stream;     /* the server has accepted a standalone GET stream */
 	char initialize_error[MCP_HTTP_REASON_MAX]; /* the cause of the fallback to SSE */
 	bool paused;                                /* do not start new HTTP requests */
 	bool closed;
 };
 
 /* --- Message state --------------------------------------------------------------------------- */
+
+static void replace_text(char **slot, const char *text)
+{
+	free(*slot);
+	*slot = xstrdup(text);
+}
 
 static bool is_server_stream(const struct http_message *m)
 {
@@ -151,12 +158,15 @@ static void mcp_http_fail(struct mcp_http *h, const struct http_message *m, cons
 {
 	struct mcp_http_action a = {
 	    .type = MCP_HTTP_CLOSED,
-	    .request_id = m == NULL || http_message_may_have_run(m) ? 0 : m->request_id};
+	    .request_id = m == NULL || http_message_may_have_run(m) ? 0 : m->request_id,
+	    .wait_ms = m == NULL ? 0 : m->retry_after_ms};
 
 	if (h->closed)
 		return;
 	h->closed = true;
 	(void)snprintf(a.reason, sizeof a.reason, "%s", reason);
+	if (a.wait_ms > 0)
+		http_message_describe_wait(m, a.reason, sizeof a.reason);
 	http_actions_push(&h->actions, &a);
 }
 
@@ -210,9 +220,12 @@ static void fail_message(struct mcp_http *h, struct http_message *m, const char 
 	struct mcp_http_action a = {.type = MCP_HTTP_REQUEST_FAILED,
 	                            .request_id = m->request_id,
 	                            .status_code = m->status_code / 100 == 2 ? 0 : m->status_code,
-	                            .not_executed = rejected && !http_message_may_have_run(m)};
+	                            .not_executed = rejected && !http_message_may_have_run(m),
+	                            .wait_ms = http_message_requested_wait_ms(m)};
 
 	(void)snprintf(a.reason, sizeof a.reason, "%s", reason);
+	if (!h->cluster) /* a node's own message gives the delay */
+		http_message_describe_wait(m, a.reason, sizeof a.reason);
 	if (m->kind == MESSAGE_INITIALIZE && !h->cluster)
 		mcp_http_fail(h, m, reason);
 	else if (m->request_id != 0 || h->cluster)
@@ -339,7 +352,7 @@ static void build_headers(struct mcp_http *h, const struct http_message *m, bool
 	if (h->version[0] != '\0')
 		mcp_header_append(&h->headers, "MCP-Protocol-Version", h->version);
 	if (m != NULL && http_message_is_resumable(m))
-		mcp_header_append(&h->headers, "Last-Event-ID", m->sse.last_id);
+		mcp_header_append(&h->headers, "Last-Event-ID", sse_parser_last_id(&m->sse));
 }
 
 static void start_request(struct mcp_http *h, struct http_message *m, struct mcp_http_action *ret)
@@ -348,7 +361,7 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
 	bool is_post;
 
 	if (m->session != 0 && m->session != current_session(h))
-		m->sse.last_id[0] = '\0'; /* the event ID belongs to an earlier session */
+		sse_parser_forget_id(&m->sse); /* it belongs to an earlier session */
 	m->session = m->sessionless || m->kind == MESSAGE_INITIALIZE ? 0 : current_session(h);
 	is_post = !is_server_stream(m) && m->check != SESSION_CHECK_DELETE &&
 	          !http_message_is_resumable(m);
@@ -356,6 +369,7 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
 	m->http_id = ++h->last_http_id;
 	m->sent_ms = h->now_ms;
 	m->status_code = 0;
+	m->retry_after_ms = 0;
 	m->is_sse = m->redirected = false;
 	buf_close(&m->response_body); /* only its length is charged */
 	buf_init(&m->response_body, h->message_max);
@@ -432,7 +446,7 @@ void mcp_http_set_listening(struct mcp_http *h, bool listening)
 void mcp_http_skip_backoff(struct mcp_http *h)
 {
 	QUEUE_EACH (struct http_message, message, &h->messages, link)
-		message->due_ms = 0;
+		message->due_ms = message->asked_ms;
 }
 
 struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h)
@@ -460,7 +474,7 @@ static void cluster_tick(struct mcp_http *h, struct http_message *m)
 
 	if (m->phase == MESSAGE_QUEUED) {
 		if (http_message_is_awaited(m) && !replaces_session &&
-		    h->now_ms - m->served_ms >= MCP_HTTP_CLUSTER_TIMEOUT_MS)
+		    MAX(h->now_ms, m->asked_ms) - m->served_ms >= MCP_HTTP_CLUSTER_TIMEOUT_MS)
 			give_up_message(h, m);
 	} else if (m->missed_events && m->is_sse &&
 	           h->now_ms - m->sent_ms >= CLUSTER_RECONNECTED_MS) {
@@ -549,9 +563,10 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 	queue_init(&h->messages);
 	queue_init(&h->actions.waiting);
 	buf_init(&h->headers, SIZE_MAX);
+	h->session_id = xstrdup(config->session.id != NULL ? config->session.id : "");
+	h->version = xstrdup(config->session.id != NULL ? config->session.version : "");
+	h->check_session_id = xstrdup("");
 	if (config->session.id != NULL) {
-		(void)snprintf(h->session_id, sizeof h->session_id, "%s", config->session.id);
-		(void)snprintf(h->version, sizeof h->version, "%s", config->session.version);
 		h->sessions = 1;
 		h->handshake = HANDSHAKE_INHERITED;
 	} else if (h->kind == MCP_HTTP_LEGACY_SSE) {
@@ -572,6 +587,9 @@ void mcp_http_free(struct mcp_http *h)
 	http_actions_close(&h->actions);
 	buf_close(&h->headers);
 	json_decref(h->header_tools);
+	free(h->session_id);
+	free(h->version);
+	free(h->check_session_id);
 	free(h);
 }
 
@@ -611,8 +629,8 @@ static void save_protocol_version(struct mcp_http *h, const json_t *result)
 	json_auto_t *member = payload_member(result, "protocolVersion");
 	const char *version = json_string_value(member);
 
-	if (version != NULL && mcp_header_value_is_safe(version))
-		(void)snprintf(h->version, sizeof h->version, "%s", version);
+	if (version != NULL && strlen(version) <= VERSION_MAX && mcp_header_value_is_safe(version))
+		replace_text(&h->version, version);
 }
 
 /* If `value` is the response to `m`, mark `m` as done and return true. */
@@ -650,7 +668,6 @@ static void deliver_message(struct mcp_http *h, struct http_message *m, struct b
 	const struct mcp_http_action a = {
 	    .type = MCP_HTTP_MESSAGE,
 	    .message = {.text = text, .value = value, .origin_id = m->request_id},
-	    .answers_resend = m->maybe_started && !http_message_is_resumable(m),
 	    .is_response = match_response(h, m, envelope)};
 
 	http_message_keep_error(m, value);
@@ -698,8 +715,11 @@ static void handle_endpoint_event(struct mcp_http *h, struct bytes_view text)
 	AUTO_BUF reason = buf_with_limit(SIZE_MAX);
 	char url[SERVER_URL_MAX] = "";
 
-	if (text.len < sizeof url)
-		memcpy(url, text.at, text.len);
+	if (text.len >= sizeof url) {
+		mcp_http_fail(h, NULL, "the URL in the SSE endpoint event exceeds 4095 bytes");
+		return;
+	}
+	memcpy(url, text.at, text.len);
 	if (url_resolve_same_origin(h->url, url, h->endpoint))
 		return;
 	http_error_describe_endpoint(url, h->url, &reason);
@@ -740,15 +760,30 @@ static bool retries_exhausted(const struct mcp_http *h, const struct http_messag
 	       (m->failed_attempts > 0 && h->now_ms - m->first_failure_ms >= timeout_ms);
 }
 
+/* Whether to repeat a request that an overloaded server or its proxy has refused. */
+static bool may_repeat_refused(const struct mcp_http *h, const struct http_message *m)
+{
+	if (http_message_repeats_mutation(m) || !http_message_can_wait(m, h->now_ms))
+		return false;
+	if (m->kind == MESSAGE_INITIALIZE && !h->retries_initialize)
+		return false;
+	return m->retry_after_ms > 0 || !retries_exhausted(h, m, MCP_HTTP_RETRY_TIMEOUT_MS);
+}
+
 /* Handle a missing or incomplete response: resume the stream, retry an unsent request, or fail. */
 static void handle_interruption(struct mcp_http *h, struct http_message *m, const char *failure,
                                 bool sent)
 {
+	const bool may_wait = http_message_can_wait(m, h->now_ms);
 	char reason[MCP_HTTP_REASON_MAX];
 
-	(void)snprintf(reason, sizeof reason, "%s%s", sent ? "response interrupted: " : "",
-	               failure);
-	if (http_message_is_resumable(m) && !retries_exhausted(h, m, MCP_HTTP_RESUME_TIMEOUT_MS)) {
+	(void)snprintf(reason, sizeof reason, "%s%s%s", sent ? "response interrupted: " : "",
+	               failure,
+	               sse_parser_last_id(&m->sse) == NULL
+	                   ? "; it cannot be resumed, because its event ID exceeds 16 KiB"
+	                   : "");
+	if (http_message_is_resumable(m) && may_wait &&
+	    !retries_exhausted(h, m, MCP_HTTP_RESUME_TIMEOUT_MS)) {
 		http_message_back_off(m, &h->random, h->now_ms, http_message_sse_retry_ms(m));
 	} else if (sent || m->kind == MESSAGE_INITIALIZE) {
 		fail_message(h, m, reason, !sent);
@@ -810,7 +845,7 @@ static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 	} else if (code / 100 != 2 && code != 429 && m->id != NULL &&
 	           http_message_has_event_id(m)) {
 		/* The remaining events no longer exist, so the stream cannot be resumed. */
-		m->sse.last_id[0] = '\0';
+		sse_parser_forget_id(&m->sse);
 		m->maybe_started = m->journal_lost = true;
 	} else if (code != 429 && (code < 500 || !is_server_stream(m))) {
 		return false;
@@ -829,7 +864,9 @@ static bool is_session_expired(const struct mcp_http *h, const struct http_messa
 {
 	if (h->cluster || m->sessionless || h->session_id[0] == '\0')
 		return false;
-	if (http_error_suggests_expiry(m->status_code, message))
+	/* A 404 for an optional method may concern only the method, so a session check decides. */
+	if (http_error_suggests_expiry(m->status_code, message) &&
+	    (!http_message_is_optional(m) || http_error_names_session(message)))
 		return true;
 	return h->handshake == HANDSHAKE_INHERITED && !m->is_mutating &&
 	       !http_error_is_outage(m->status_code);
@@ -839,7 +876,7 @@ static void describe_response(const struct mcp_http *h, const struct http_messag
                               char ret[MCP_HTTP_REASON_MAX])
 {
 	const struct http_error error = {m->status_code, buf_view(&m->response_body), h->anonymous,
-	                                 m->names_login};
+	                                 m->names_login, http_message_is_optional(m)};
 
 	http_error_describe(&h->redactor, &error, ret);
 }
@@ -851,19 +888,35 @@ static void fail_expired(struct mcp_http *h, const struct http_message *rejected
 }
 
 /* Deliver the JSON-RPC error in an HTTP error body as the response to `m`, and free `m`. */
-static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, const json_t *error)
+static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, json_t *error)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	json_auto_t *copy = json_copy(error);
+	const char *message = json_opt_str(error, "message");
+	char wait[MCP_HTTP_REASON_MAX] = "";
 
-	rpc_put_error_object(&text, m->id, error);
+	if (!h->cluster && m->retry_after_ms > 0 && message != NULL) {
+		http_message_describe_wait(m, wait, sizeof wait);
+		(void)json_object_set_new(copy, "message", json_sprintf("%s%s", message, wait));
+	}
+	rpc_put_error_object(&text, m->id, copy);
 	handle_payload(h, m, buf_view(&text));
 	drop_message(h, m);
+}
+
+/* As a response, an overloaded server's error would say that it lacks the feature, and the MCP
+ * client would not learn how long to wait. */
+static bool must_ask_again(const struct mcp_http *h, const struct http_message *m)
+{
+	if (h->cluster || m->kind == MESSAGE_TOOL_CALL || !http_error_is_outage(m->status_code))
+		return false;
+	return m->kind == MESSAGE_DISCOVER || m->kind == MESSAGE_SUBSCRIBE || m->retry_after_ms > 0;
 }
 
 /* Fail `m`, or complete it with the JSON-RPC error in `body`, after a final HTTP error. */
 static void report_http_error(struct mcp_http *h, struct http_message *m, const json_t *body)
 {
-	const json_t *error = json_object_get(body, "error");
+	json_t *error = json_object_get(body, "error");
 	const char *message = payload_text(json_object_get(error, "message"));
 	const bool unknown =
 	    m->is_mutating &&
@@ -871,13 +924,9 @@ static void report_http_error(struct mcp_http *h, struct http_message *m, const 
 	                                      http_message_may_have_run(m));
 	const bool has_message =
 	    message != NULL && (m->status_code != 401 || http_message_response_has_id(m));
-	/* As a response, an overloaded server's error would say that it lacks the feature. */
-	const bool must_ask_again = !h->cluster &&
-	                            (m->kind == MESSAGE_DISCOVER || m->kind == MESSAGE_SUBSCRIBE) &&
-	                            http_error_is_outage(m->status_code);
 	char reason[MCP_HTTP_REASON_MAX];
 
-	if (!unknown && has_message && m->id != NULL && !must_ask_again) {
+	if (!unknown && has_message && m->id != NULL && !must_ask_again(h, m)) {
 		deliver_rpc_error(h, m, error);
 		return;
 	}
@@ -895,21 +944,28 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 	json_auto_t *root = parse_body(h, buf_view(&m->response_body));
 	const json_t *error = json_object_get(root, "error");
 	const char *message = payload_text(json_object_get(error, "message"));
+	const bool suggests_legacy_sse =
+	    m->kind == MESSAGE_INITIALIZE &&
+	    http_error_suggests_legacy_sse(m->status_code, json_get_int(error, "code"));
+	char reason[MCP_HTTP_REASON_MAX];
 
 	if (is_session_expired(h, m, message)) {
 		const bool rejected = http_error_is_unknown_session(m->status_code, message) &&
 		                      !(m->is_mutating && http_message_response_has_id(m));
 
 		fail_expired(h, rejected ? m : NULL);
-	} else if (m->kind == MESSAGE_INITIALIZE && h->kind == MCP_HTTP_AUTO &&
-	           http_error_suggests_legacy_sse(m->status_code, json_get_int(error, "code"))) {
+	} else if (suggests_legacy_sse && h->kind == MCP_HTTP_AUTO) {
 		http_error_quote(&h->redactor, m->status_code,
 		                 message == NULL ? "there is no MCP server at this URL" : message,
 		                 h->initialize_error);
 		h->kind = MCP_HTTP_LEGACY_SSE;
 		mcp_http_open_server_stream(h);
-	} else if (http_error_is_outage(m->status_code) && !http_message_repeats_mutation(m) &&
-	           !retries_exhausted(h, m, MCP_HTTP_RETRY_TIMEOUT_MS)) {
+	} else if (suggests_legacy_sse && h->kind == MCP_HTTP_STREAMABLE && !h->cluster &&
+	           m->status_code != 400) {
+		http_error_suggest_transport(&h->redactor, m->status_code, message, h->kind,
+		                             reason);
+		fail_message(h, m, reason, true);
+	} else if (http_error_is_outage(m->status_code) && may_repeat_refused(h, m)) {
 		http_message_back_off(m, &h->random, h->now_ms, BACKOFF_INITIAL_MS);
 	} else {
 		report_http_error(h, m, root);
@@ -945,22 +1001,34 @@ static bool offers_no_stream(const struct mcp_http *h, unsigned code)
 	return code == 405 || (code / 100 == 4 && !may_pass && !h->had_server_stream);
 }
 
-/* Handle the end of the standalone GET stream. With legacy SSE, this ends the session. Otherwise
- * reconnect, unless the server has no such stream. */
+/* With legacy SSE, the end of the GET stream is the end of the session. */
+static void handle_legacy_stream_end(struct mcp_http *h, const struct http_message *m,
+                                     const char *failure)
+{
+	const unsigned code = m->status_code;
+	char reason[MCP_HTTP_REASON_MAX];
+
+	if (h->initialize_error[0] != '\0' && !h->had_server_stream && m->retry_after_ms == 0)
+		failure = h->initialize_error;
+	else if (failure == NULL && code == 200)
+		failure = "the upstream closed its SSE stream, ending the session";
+	/* Streamable HTTP servers answer a GET without a session in these ways. */
+	if (code == 400 || code == 405)
+		http_error_suggest_transport(&h->redactor, code, NULL, h->kind, reason);
+	else
+		describe_response(h, m, reason);
+	mcp_http_fail(h, m, failure != NULL ? failure : reason);
+}
+
+/* Handle the end of the standalone GET stream: reconnect, unless the server has no such stream. */
 static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
                                      const char *failure)
 {
 	const bool rejected = failure == NULL && m->status_code >= 400 && m->status_code < 500 &&
 	                      m->status_code != 429;
-	char reason[MCP_HTTP_REASON_MAX];
 
-	describe_response(h, m, reason);
 	if (h->kind == MCP_HTTP_LEGACY_SSE) {
-		if (h->initialize_error[0] != '\0' && !h->had_server_stream)
-			failure = h->initialize_error;
-		else if (failure == NULL && m->status_code == 200)
-			failure = "the upstream closed its SSE stream, ending the session";
-		mcp_http_fail(h, NULL, failure != NULL ? failure : reason);
+		handle_legacy_stream_end(h, m, failure);
 	} else if (rejected && h->had_server_stream && is_session_expired(h, m, NULL)) {
 		fail_expired(h, NULL);
 	} else if (m->status_code == 409) {
@@ -1092,6 +1160,24 @@ static void upstream_on_headers(struct mcp_http *h, struct http_message *m, cons
 	m->auth_retried = false;
 }
 
+/* Keep the session ID in a response to initialize. Returns false if it is too long. */
+static bool save_session_id(struct mcp_http *h, const struct http_message *m, const char *id)
+{
+	const bool fits = strlen(id) <= MCP_HTTP_SESSION_ID_MAX;
+	const bool is_usable = fits && mcp_header_value_is_safe(id);
+
+	if (m->check == SESSION_CHECK_INITIALIZE)
+		replace_text(&h->check_session_id, is_usable ? id : "");
+	if (m->kind != MESSAGE_INITIALIZE)
+		return true;
+	if (is_usable) {
+		replace_text(&h->session_id, id);
+		h->sessions++;
+		h->session_expired = h->session_expired && m->status_code != 200;
+	}
+	return fits;
+}
+
 void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
                          const struct mcp_http_headers *headers)
 {
@@ -1103,6 +1189,7 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 		return;
 	m->status_code = headers->status_code;
 	m->names_login = headers->names_login;
+	m->retry_after_ms = m->status_code >= 400 ? headers->retry_after_ms : 0;
 	m->is_sse = m->status_code == 200 &&
 	            strncasecmp(headers->content_type, events, sizeof events - 1) == 0;
 	h->had_server_stream = h->had_server_stream || (is_server_stream(m) && m->is_sse);
@@ -1112,16 +1199,9 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 		h->handshake = HANDSHAKE_COMPLETE;
 		mcp_http_open_server_stream(h);
 	}
-	if (m->kind == MESSAGE_INITIALIZE && mcp_header_value_is_safe(headers->session_id)) {
-		(void)snprintf(h->session_id, sizeof h->session_id, "%s", headers->session_id);
-		h->sessions++;
-		h->session_expired = h->session_expired && m->status_code != 200;
-	}
-	if (m->check == SESSION_CHECK_INITIALIZE)
-		(void)snprintf(h->check_session_id, sizeof h->check_session_id, "%s",
-		               mcp_header_value_is_safe(headers->session_id) ? headers->session_id
-		                                                             : "");
-	if (m->phase == MESSAGE_CANCELING) {
+	if (!save_session_id(h, m, headers->session_id)) {
+		fail_message(h, m, "the server's session ID exceeds 16 KiB", false);
+	} else if (m->phase == MESSAGE_CANCELING) {
 		(void)queue_message(h, m->text.base, m->text.len);
 		drop_message(h, m);
 	}

@@ -8,6 +8,9 @@
  * A mutating call is sent again only if the server is known not to have started it, or if the
  * server is an erlmcp cluster that is certain to deduplicate it.
  *
+ * No attempt is made earlier than the server asks with Retry-After or a stream's retry field. If
+ * the request's deadline does not allow that, it fails at once with a reason that gives the delay.
+ *
  * An error that may mean that an upstream has lost the session is reported only after a check
  * (mcp/client/session_check.h). If it has, the transport closes.
  *
@@ -29,6 +32,7 @@ struct mcp_http;
 /* Error buffer size and timeouts of the MCP client's HTTP transport. */
 enum {
 	MCP_HTTP_REASON_MAX = 512,
+	MCP_HTTP_SESSION_ID_MAX = 16 << 10, /* bytes; a longer ID fails the handshake */
 	MCP_HTTP_RETRY_TIMEOUT_MS =
 	    3000, /* how long to retry an unreachable or overloaded server */
 	MCP_HTTP_RESUME_TIMEOUT_MS = 30000, /* how long to try resuming a stream without success */
@@ -112,13 +116,12 @@ enum mcp_http_action_type {
 struct mcp_http_action {
 	enum mcp_http_action_type type;
 	struct mcp_incoming message;
-	bool is_response;     /* `message` completes the request message.origin_id */
-	bool answers_resend;  /* an earlier attempt may have run, unknown to the sender of `message`
-	                       */
-	unsigned status_code; /* HTTP status that caused a failure, or 0 */
+	bool is_response;       /* `message` completes the request message.origin_id */
+	unsigned status_code;   /* HTTP status that caused a failure, or 0 */
 	struct bytes_view text; /* HTTP request body */
 	uint64_t request_id;    /* from struct mcp_outgoing, or 0 */
 	bool not_executed;      /* the server did not start executing the request */
+	int64_t wait_ms;        /* with a failure: the delay that the server asks for, or 0 */
 	char reason[MCP_HTTP_REASON_MAX];
 	/* Identifies the HTTP request in calls to mcp_http_on_*(). */
 	uint64_t http_id;
@@ -148,7 +151,8 @@ struct mcp_http_headers {
 	const char *content_type;
 	const char *session_id;
 	const char *location;
-	bool names_login; /* WWW-Authenticate has resource_metadata (RFC 9728, 5.1) */
+	bool names_login;       /* WWW-Authenticate has resource_metadata (RFC 9728, 5.1) */
+	int64_t retry_after_ms; /* the delay in Retry-After, or 0 */
 };
 
 /* Process the response status and headers of the HTTP request http_id. Unknown IDs are ignored. */
@@ -179,7 +183,8 @@ void mcp_http_set_paused(struct mcp_http *h, bool paused);
  * per session, so this lets another client of the same session open it. */
 void mcp_http_set_listening(struct mcp_http *h, bool listening);
 
-/* Make all messages that are waiting to be retried due now, because a server has recovered. */
+/* Make all messages that are waiting to be retried due now, because a server has recovered. Delays
+ * that the server has asked for remain. */
 void mcp_http_skip_backoff(struct mcp_http *h);
 
 /* The unfinished work of an HTTP transport. */

@@ -27,7 +27,7 @@ static const char *likely_cause(const struct http_error *error)
 	if (error->code == 403)
 		return error->anonymous ? ": access is denied, and no credentials are configured"
 		                        : ": the configured credentials do not permit this request";
-	if (error->code == 404)
+	if (error->code == 404 && !error->is_optional)
 		return ": there is no MCP server at this URL";
 	return error->code / 100 == 3 ? ": redirect not followed; configure the final URL" : "";
 }
@@ -74,6 +74,22 @@ void http_error_quote(const struct http_error_redactor *redactor, unsigned code,
 	redact_excerpt(redactor->redact, redactor->arg, message, strlen(message), excerpt,
 	               sizeof excerpt);
 	(void)snprintf(ret, MCP_HTTP_REASON_MAX, "HTTP %u: %s", code, excerpt);
+}
+
+void http_error_suggest_transport(const struct http_error_redactor *redactor, unsigned code,
+                                  const char *message, enum mcp_http_kind kind,
+                                  char ret[MCP_HTTP_REASON_MAX])
+{
+	char excerpt[200 + 1] = "";
+
+	if (message != NULL)
+		redact_excerpt(redactor->redact, redactor->arg, message, strlen(message), excerpt,
+		               sizeof excerpt);
+	(void)snprintf(ret, MCP_HTTP_REASON_MAX,
+	               "HTTP %u: %s%s\"url\" is wrong, or the server uses %s; remove \"type\" from "
+	               "its entry, so that both transports are tried",
+	               code, excerpt, excerpt[0] == '\0' ? "" : "; ",
+	               kind == MCP_HTTP_LEGACY_SSE ? "Streamable HTTP" : "the older SSE transport");
 }
 
 bool http_error_has_id(struct bytes_view body, const json_t *id)

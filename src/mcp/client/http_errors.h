@@ -21,6 +21,7 @@ struct http_error {
 	struct bytes_view body;
 	bool anonymous;   /* no credentials are configured */
 	bool names_login; /* see struct mcp_http_headers */
+	bool is_optional; /* see http_message_is_optional() */
 };
 
 /* Describe an upstream's HTTP status, with its likely cause if there is one, and a redacted excerpt
@@ -35,6 +36,12 @@ void http_error_describe_expiry(const struct http_error_redactor *redactor, unsi
 /* Describe an HTTP status with a redacted excerpt of the server's message. */
 void http_error_quote(const struct http_error_redactor *redactor, unsigned code,
                       const char *message, char ret[MCP_HTTP_REASON_MAX]);
+
+/* Describe the status with which a server has rejected the first request of the configured
+ * transport `kind`, and suggest the other transport. `message` is the server's, or NULL. */
+void http_error_suggest_transport(const struct http_error_redactor *redactor, unsigned code,
+                                  const char *message, enum mcp_http_kind kind,
+                                  char ret[MCP_HTTP_REASON_MAX]);
 
 /* Append the error for a legacy SSE endpoint whose origin is not that of the server's url. */
 void http_error_describe_endpoint(const char *endpoint, const char *url, struct buf *ret);

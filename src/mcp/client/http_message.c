@@ -1,8 +1,10 @@
 #include "mcp/client/http_message.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/backoff.h"
@@ -21,7 +23,8 @@ enum {
 };
 
 enum {
-	BACKOFF_MAX_MS = 60000, /* upper bound on the exponential backoff */
+	BACKOFF_MAX_MS = 60000,  /* upper bound on the exponential backoff */
+	RESPONSE_TIME_MS = 1000, /* must remain after a delay that the server asks for */
 };
 
 struct http_message *http_message_create(int64_t now_ms, const void *text, size_t len,
@@ -30,6 +33,7 @@ struct http_message *http_message_create(int64_t now_ms, const void *text, size_
 	struct http_message *m = xcalloc(1, sizeof *m);
 
 	m->created_ms = m->due_ms = m->served_ms = now_ms;
+	m->deadline_ms = now_ms + MCP_HTTP_RESUME_TIMEOUT_MS;
 	buf_init(&m->text, SIZE_MAX);
 	buf_init(&m->headers, SIZE_MAX);
 	buf_init(&m->response_body, response_max);
@@ -61,6 +65,10 @@ static enum http_message_kind kind_of_method(const struct http_message *m, const
 		return MESSAGE_INITIALIZED;
 	if (strcmp(method, "tools/list") == 0)
 		return MESSAGE_TOOLS_LIST;
+	if (strcmp(method, "tools/call") == 0)
+		return MESSAGE_TOOL_CALL;
+	if (strcmp(method, "ping") == 0)
+		return MESSAGE_PING;
 	if (strcmp(method, "server/discover") == 0)
 		return MESSAGE_DISCOVER;
 	if (strcmp(method, "resources/subscribe") == 0)
@@ -80,8 +88,10 @@ void http_message_classify(struct http_message *m, const struct mcp_outgoing *me
 	m->request_bytes = m->id == NULL ? 0 : m->text.len;
 	m->sessionless = json_object_get(meta, MCP_META("protocolVersion")) != NULL;
 	m->kind = kind_of_method(m, rpc->method);
-	m->is_mutating = (strcmp(rpc->method, "tools/call") == 0 || message->is_extension) &&
-	                 !message->read_only;
+	m->is_mutating =
+	    (m->kind == MESSAGE_TOOL_CALL || message->is_extension) && !message->read_only;
+	if (message->deadline_ms != 0)
+		m->deadline_ms = message->deadline_ms;
 }
 
 bool http_message_is_settled(const struct http_message *m)
@@ -100,9 +110,17 @@ bool http_message_is_foreign(const struct http_message *m)
 	return m->check == SESSION_CHECK_INITIALIZE || m->check == SESSION_CHECK_DELETE;
 }
 
+bool http_message_is_optional(const struct http_message *m)
+{
+	return m->id != NULL && (m->kind == MESSAGE_OTHER || m->kind == MESSAGE_SUBSCRIBE) &&
+	       !m->is_mutating;
+}
+
 bool http_message_has_event_id(const struct http_message *m)
 {
-	return m->sse.last_id[0] != '\0';
+	const char *id = sse_parser_last_id(&m->sse);
+
+	return id == NULL || id[0] != '\0';
 }
 
 bool http_message_may_have_run(const struct http_message *m)
@@ -136,8 +154,11 @@ void http_message_describe_giving_up(const struct http_message *m, bool cluster,
 
 bool http_message_is_resumable(const struct http_message *m)
 {
-	return http_message_has_event_id(m) && !m->sessionless && m->kind != MESSAGE_INITIALIZE &&
-	       mcp_header_value_is_safe(m->sse.last_id);
+	const char *id = sse_parser_last_id(&m->sse);
+
+	if (m->sessionless || m->kind == MESSAGE_INITIALIZE)
+		return false;
+	return id != NULL && id[0] != '\0' && mcp_header_value_is_safe(id);
 }
 
 bool http_message_response_has_id(const struct http_message *m)
@@ -178,7 +199,7 @@ void http_message_review(struct http_message *m, struct mcp_client *client, int6
 		return;
 	if (m->request_bytes <= SMALL_BYTES_MAX)
 		m->review_ms = now_ms + SMALL_INTERVAL_MS;
-	waiter = mcp_client_request_waiter(client, m->request_id);
+	waiter = mcp_client_request_waiter(client, m->request_id, &m->deadline_ms);
 	m->has_no_call = waiter != MCP_WAITER_CALL;
 	if (waiter == MCP_WAITER_NONE) {
 		m->phase = MESSAGE_DONE;
@@ -205,6 +226,32 @@ int64_t http_message_sse_retry_ms(const struct http_message *m)
 	return server_ms < SSE_RETRY_MIN_MS ? SSE_RETRY_MIN_MS : server_ms;
 }
 
+int64_t http_message_requested_wait_ms(const struct http_message *m)
+{
+	const bool reopens_stream = m->kind == MESSAGE_SERVER_STREAM || m->kind == MESSAGE_LISTEN ||
+	                            http_message_is_resumable(m);
+
+	return reopens_stream ? MAX(m->retry_after_ms, m->sse.retry_ms) : m->retry_after_ms;
+}
+
+bool http_message_can_wait(const struct http_message *m, int64_t now_ms)
+{
+	const int64_t wait_ms = http_message_requested_wait_ms(m);
+
+	return wait_ms == 0 || now_ms + wait_ms + RESPONSE_TIME_MS <= m->deadline_ms;
+}
+
+void http_message_describe_wait(const struct http_message *m, char *reason, size_t size)
+{
+	const int64_t seconds = (http_message_requested_wait_ms(m) + 999) / 1000;
+	const size_t len = strlen(reason);
+
+	if (seconds > 0)
+		(void)snprintf(reason + len, size - len,
+		               "; the server asks to wait %" PRId64 " s before the next attempt",
+		               seconds);
+}
+
 void http_message_back_off(struct http_message *m, struct prng *random, int64_t now_ms,
                            int64_t initial_ms)
 {
@@ -214,7 +261,9 @@ void http_message_back_off(struct http_message *m, struct prng *random, int64_t 
 
 	if (m->failed_attempts++ == 0)
 		m->first_failure_ms = now_ms;
+	m->asked_ms = now_ms + http_message_requested_wait_ms(m);
 	m->due_ms = now_ms + prng_range(random, delay_ms - delay_ms / 4, delay_ms);
+	m->due_ms = MAX(m->due_ms, m->asked_ms);
 }
 
 void http_message_schedule_failover(struct http_message *m, struct prng *random, int64_t now_ms)
@@ -225,5 +274,7 @@ void http_message_schedule_failover(struct http_message *m, struct prng *random,
 	m->due_ms = now_ms;
 	if (m->failed_attempts > 0)
 		m->due_ms += prng_range(random, 0, max_ms);
+	m->asked_ms = m->status_code == 429 ? now_ms + m->retry_after_ms : 0;
+	m->due_ms = MAX(m->due_ms, m->asked_ms);
 	m->failed_attempts++;
 }

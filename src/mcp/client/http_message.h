@@ -28,6 +28,8 @@ enum http_message_kind {
 	MESSAGE_INITIALIZE,    /* later messages wait for its response */
 	MESSAGE_INITIALIZED,   /* notifications/initialized; later messages wait for its POST */
 	MESSAGE_TOOLS_LIST,
+	MESSAGE_TOOL_CALL,
+	MESSAGE_PING,
 	MESSAGE_DISCOVER,  /* server/discover */
 	MESSAGE_SUBSCRIBE, /* resources/subscribe */
 	MESSAGE_LISTEN,    /* subscriptions/listen, which never completes */
@@ -52,6 +54,7 @@ struct http_message {
 	json_t *id;          /* JSON-RPC ID, or NULL if the message is not a request; owned */
 	uint64_t seq;        /* position among all requests */
 	int64_t created_ms;
+	int64_t deadline_ms; /* no delay that the server asks for may last beyond it */
 	enum http_message_kind kind;
 	enum http_message_phase phase;
 	enum session_check_step check; /* the step that this request is, or 0 */
@@ -71,6 +74,7 @@ struct http_message {
 	struct buf response_body; /* used if the response is not an SSE stream */
 	json_t *error_without_id; /* see http_message_keep_error(); owned; may be NULL */
 	int64_t done_ms;          /* when it was answered or canceled */
+	int64_t retry_after_ms;   /* Retry-After of an error response, or 0 */
 	unsigned status_code;     /* 0 until the response headers arrive */
 	bool is_sse;
 	bool names_login; /* see struct mcp_http_headers */
@@ -79,6 +83,7 @@ struct http_message {
 	/* Retry state. */
 	int64_t first_failure_ms;
 	int64_t due_ms;    /* earliest time of the next attempt */
+	int64_t asked_ms;  /* the part of due_ms that the server has asked for */
 	int64_t served_ms; /* when a cluster node last served this message */
 	unsigned failed_attempts;
 	unsigned redirects; /* consecutive redirects */
@@ -107,6 +112,9 @@ bool http_message_is_handshake(const struct http_message *m);
 
 /* Whether `m` belongs to the temporary session of a session check. */
 bool http_message_is_foreign(const struct http_message *m);
+
+/* Whether `m` is a request that a server with tools need not implement. */
+bool http_message_is_optional(const struct http_message *m);
 
 /* Whether the stream of `m` has carried an SSE event ID. */
 bool http_message_has_event_id(const struct http_message *m);
@@ -148,13 +156,25 @@ size_t http_message_buffered(const struct http_message *m);
 /* Return the delay before the stream of `m` is first reopened. */
 int64_t http_message_sse_retry_ms(const struct http_message *m);
 
-/* Schedule the next attempt with exponential backoff from initial_ms. Jitter keeps clients from all
- * reconnecting to a recovered server at once. */
+/* Return the delay that the server has asked for before the next attempt, with Retry-After or with
+ * the retry field of a stream that would be reopened; or 0. */
+int64_t http_message_requested_wait_ms(const struct http_message *m);
+
+/* Whether that delay leaves time for a response before the deadline of `m`. */
+bool http_message_can_wait(const struct http_message *m, int64_t now_ms);
+
+/* Append the sentence that tells that delay, unless it is 0, to `reason`, which has `size` bytes.
+ */
+void http_message_describe_wait(const struct http_message *m, char *reason, size_t size);
+
+/* Schedule the next attempt with exponential backoff from initial_ms, but no earlier than the
+ * server has asked. Jitter keeps clients from all reconnecting to a recovered server at once. */
 void http_message_back_off(struct http_message *m, struct prng *random, int64_t now_ms,
                            int64_t initial_ms);
 
 /* Schedule the next attempt at a cluster. The first retry is immediate, since other nodes are
- * available. Later ones use exponential backoff with full jitter. */
+ * available. Later ones use exponential backoff with full jitter. Retry-After applies only to 429,
+ * since a 503 concerns one node. */
 void http_message_schedule_failover(struct http_message *m, struct prng *random, int64_t now_ms);
 
 #endif

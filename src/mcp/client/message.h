@@ -17,6 +17,8 @@ struct mcp_outgoing {
 	struct rpc_message rpc; /* kind, method, id and params of `text` */
 	/* Nonzero number by which the transport refers to this request; 0 for other messages. */
 	uint64_t request_id;
+	/* When the sender stops waiting for the response, in monotonic time; 0 if unknown. */
+	int64_t deadline_ms;
 	/* A tools/call without side effects. It may be resent after it reached the server. */
 	bool read_only;
 	bool is_extension; /* its method is unknown, so it counts as mutating */

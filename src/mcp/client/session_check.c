@@ -8,7 +8,8 @@
 #include "mcp/client/http_errors.h"
 #include "mcp/jsonrpc.h"
 
-enum { ERROR_BODY_MAX = 2048 /* bytes of a response that are examined */ };
+/* A larger response is not examined. An error may quote the session ID. */
+enum { ERROR_BODY_MAX = 2048 + MCP_HTTP_SESSION_ID_MAX };
 
 /* What a response shows about the session. */
 struct evidence {
@@ -18,13 +19,15 @@ struct evidence {
 
 static struct evidence examine(unsigned code, struct bytes_view body)
 {
-	char text[ERROR_BODY_MAX] = "";
+	char text[ERROR_BODY_MAX];
+	const size_t len = body.len < sizeof text ? body.len : 0;
 	struct evidence found = {.failed = code >= 400 && !http_error_is_outage(code)};
 	const json_t *error;
 	json_auto_t *root = NULL;
 
-	if (body.len > 0 && body.len < sizeof text)
-		memcpy(text, body.at, body.len);
+	if (len > 0)
+		memcpy(text, body.at, len);
+	text[len] = '\0';
 	if (!found.failed && (code / 100 != 2 || strstr(text, "\"error\"") == NULL))
 		return found;
 	root = json_loads(text, 0, NULL);

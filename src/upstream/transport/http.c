@@ -39,6 +39,7 @@ struct http_transport {
 	uint64_t last_stale_id; /* of the latest one with an earlier value */
 	bool token_rejected;    /* a later one has received 401 */
 	bool awaits_token;      /* see transport_ops.on_token_rejected */
+	bool is_behind_nginx;   /* see send_request() */
 	bool processing;
 	bool closed; /* no more callbacks may run */
 };
@@ -92,9 +93,12 @@ static void on_headers(struct http_pool_user *user, uint64_t request_id,
 	    .content_type = head->type,
 	    .session_id = head->session,
 	    .location = head->location,
+	    .retry_after_ms = head->retry_after_ms,
 	    .names_login = strstr(head->challenge, "resource_metadata") != NULL};
 	INPUT_SCOPE(output_source(http));
 
+	http->is_behind_nginx = strncmp(head->server, "nginx", strlen("nginx")) == 0 ||
+	                        strncmp(head->server, "openresty", strlen("openresty")) == 0;
 	if (head->code >= 300 || json_object_size(http->cookies) > 0)
 		remember_secrets(http);
 	if (head->code == 401 && request_id > http->last_stale_id)
@@ -168,6 +172,9 @@ static const char *write_request_headers(const struct http_transport *http,
 	return failure;
 }
 
+/* At each reload, nginx closes its idle connections without notice, and a mutating call that
+ * crosses that would have an unknown outcome. "Expect" prevents this. Other servers do not get it,
+ * because some proxies fail when they pass it on; nginx answers it by itself. */
 static void send_request(struct http_transport *http, const struct mcp_http_action *action)
 {
 	AUTO_BUF headers = buf_with_limit(SIZE_MAX);
@@ -179,6 +186,7 @@ static void send_request(struct http_transport *http, const struct mcp_http_acti
 	    .headers = buf_text(&headers),
 	    .body = action->text,
 	    .at_most_once = action->no_retry,
+	    .expects_continue = action->no_retry && http->is_behind_nginx,
 	    .client_pem = credentials_client_pem(http->credentials),
 	    .cookies = http->cookies,
 	    .cookie_access = cookie_access(http, action),
@@ -248,6 +256,8 @@ static void renew_user_token(struct http_transport *http)
 
 static void run_action(struct http_transport *http, const struct mcp_http_action *action)
 {
+	if (action->wait_ms > 0)
+		http->ops.on_wait(http->ops.arg, action->request_id, action->wait_ms);
 	switch (action->type) {
 	case MCP_HTTP_MESSAGE:
 		http->ops.on_message(http->ops.arg, &action->message);

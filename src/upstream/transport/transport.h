@@ -35,6 +35,9 @@ struct transport_ops {
 	uint8_t (*request_group)(void *arg, uint64_t request);
 	/* Return whose output the transport receives, for INPUT_SCOPE(). */
 	struct input_source (*source)(void *arg);
+	/* HTTP only: the upstream asks to wait this long before the request, or a new handshake, is
+	 * sent. on_request_failed or on_close follows. Must not use the transport. */
+	void (*on_wait)(void *arg, uint64_t request, int64_t wait_ms);
 	/* HTTP only: return whether calls of different users may be sent on this transport. */
 	bool (*is_shared)(void *arg);
 	/* HTTP only: a response has the status 401 or 403, and this WWW-Authenticate header or "".

@@ -30,6 +30,7 @@ class HttpUpstream(http.server.ThreadingHTTPServer):
 
     daemon_threads = True
     request_queue_size = 50
+    session_id_length = 32
 
     def __init__(self, bad=None, secret=None, token_lifetime_s=3600, port=0, host="127.0.0.1"):
         super().__init__((host, port), Handler)
@@ -107,7 +108,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         }:
             self.respond(401)
         elif message.get("method") == "initialize":
-            session = uuid.uuid4().hex
+            session = uuid.uuid4().hex.rjust(self.server.session_id_length, "x")
             self.server.sessions[session] = []
             self.answer(
                 message,

@@ -240,6 +240,23 @@ TEST(list_refresh_is_rate_limited)
 	fixture_close(&s);
 }
 
+TEST(failed_list_is_not_repeated_earlier_than_the_server_asks)
+{
+	struct fixture s;
+
+	fixture_open(&s, false);
+	(void)drain_trace(&s);
+	(void)server_sends(&s, INIT_RESULT("2025-11-25", "\"tools\":{}"));
+	mcp_client_delay_request(s.c, 2, s.now_ms + 90000);
+	mcp_client_fail_request(s.c, s.now_ms, 2, "HTTP 429", true);
+	mcp_client_tick(s.c, s.now_ms + 89999);
+	assert_string_equal(drain_trace(&s),
+	                    "< lists {\"tools\":null} tools/list failed: HTTP 429\n");
+	mcp_client_tick(s.c, s.now_ms + 90000);
+	assert_non_null(strstr(drain_trace(&s), "\"id\":3,\"method\":\"tools/list\""));
+	fixture_close(&s);
+}
+
 TEST(unexpected_responses_are_ignored)
 {
 	struct fixture s;

@@ -18,8 +18,10 @@ struct fixture {
 	int64_t now_ms;
 	uint64_t last_request_id; /* ID of the most recent HTTP request */
 	struct buf trace;
-	bool read_only;      /* applies to the messages sent next */
-	const char *headers; /* applies to the messages sent next */
+	bool read_only;         /* applies to the messages sent next */
+	const char *headers;    /* applies to the messages sent next */
+	int64_t deadline_ms;    /* applies to the messages sent next */
+	int64_t retry_after_ms; /* applies to the responses fed next */
 };
 
 static void trace_action(struct fixture *s, const struct mcp_http_action *a)
@@ -71,8 +73,10 @@ static const char *drain_trace(struct fixture *s)
 
 static void send_line(struct fixture *s, const char *line, size_t len)
 {
-	struct mcp_outgoing message = {
-	    .text = {(const uint8_t *)line, len}, .read_only = s->read_only, .headers = s->headers};
+	struct mcp_outgoing message = {.text = {(const uint8_t *)line, len},
+	                               .read_only = s->read_only,
+	                               .headers = s->headers,
+	                               .deadline_ms = s->deadline_ms};
 	char reason[RPC_REASON_MAX];
 	json_t *root = rpc_parse(line, len, reason);
 	const char *violation;
@@ -106,6 +110,7 @@ static void feed_headers(struct fixture *s, uint64_t request_id, unsigned code, 
 	                                                       ? "text/event-stream; charset=utf-8"
 	                                                       : "application/json",
 	                                   .session_id = session,
+	                                   .retry_after_ms = s->retry_after_ms,
 	                                   .location = ""};
 
 	mcp_http_on_headers(s->h, s->now_ms, request_id, &h);
@@ -505,7 +510,7 @@ TEST(legacy_session_is_lost_if_its_endpoint_rejects_a_ping)
 TEST(missing_login_is_named)
 {
 	const struct mcp_http_config config = {.url = "http://a/mcp", .anonymous = true};
-	const struct mcp_http_headers challenge = {401, "", "", "", true};
+	const struct mcp_http_headers challenge = {401, "", "", "", true, 0};
 	struct fixture s;
 
 	fixture_open(&s, MCP_HTTP_AUTO);
@@ -786,5 +791,119 @@ TEST(sessionless_requests_carry_method_and_parameter_headers)
 	    client_sends(&s, "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/cancelled\","
 	                     "\"params\":{\"requestId\":3}}\n"),
 	    "< drops 3\n");
+	fixture_close(&s);
+}
+
+TEST(retry_after_is_awaited_only_within_the_deadline)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	s.read_only = true;
+	s.deadline_ms = s.now_ms + 50000;
+	s.retry_after_ms = 20000;
+	(void)client_sends(&s, CALL("2") "\n");
+	for (uint64_t id = 4; id <= 5; id++) {
+		assert_string_equal(respond(&s, id, id == 4 ? 429 : 503, ""), "");
+		assert_string_equal(advance_ms(&s, 19999), "");
+		assert_non_null(strstr(advance_ms(&s, 1), "POST"));
+	}
+	assert_string_equal(
+	    respond(&s, 6, 429, ""),
+	    "< loses 2 not_executed HTTP 429; the server asks to wait 20 s before the "
+	    "next attempt\n");
+	fixture_close(&s);
+}
+
+TEST(retry_after_never_repeats_a_write)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	s.retry_after_ms = 1000;
+	(void)client_sends(&s, CALL("2") "\n");
+	assert_string_equal(
+	    respond(&s, 4, 503, ""),
+	    "< loses 2 HTTP 503; the server asks to wait 1 s before the next attempt\n");
+	assert_string_equal(advance_ms(&s, 5000), "");
+	fixture_close(&s);
+}
+
+TEST(stream_is_not_reopened_before_its_retry_delay)
+{
+	struct fixture s;
+
+	fixture_open(&s, MCP_HTTP_STREAMABLE);
+	run_handshake(&s);
+	feed_headers(&s, 3, 200, AS_SSE, "");
+	feed_body(&s, 3, "retry: 90000\n\n");
+	assert_string_equal(fail_request(&s, 3, true), "");
+	assert_string_equal(advance_ms(&s, 89999), "");
+	assert_non_null(strstr(advance_ms(&s, 1), "4: GET"));
+	s.retry_after_ms = 200000;
+	assert_string_equal(respond(&s, 4, 503, ""), "");
+	assert_string_equal(advance_ms(&s, 199999), "");
+	assert_non_null(strstr(advance_ms(&s, 1), "5: GET"));
+	/* A call cannot wait beyond its deadline. */
+	s.deadline_ms = s.now_ms + 60000;
+	(void)client_sends(&s, CALL("2") "\n");
+	feed_headers(&s, 6, 200, AS_SSE, "");
+	feed_body(&s, 6, "id: a\nretry: 90000\n\n");
+	assert_string_equal(
+	    fail_request(&s, 6, true),
+	    "< loses 2 response interrupted: no connection; the server asks to wait "
+	    "90 s before the next attempt\n");
+	fixture_close(&s);
+}
+
+TEST(cluster_is_left_alone_after_429_but_not_after_503)
+{
+	const struct mcp_http_config config = {.url = "http://a/mcp", .cluster = true};
+	struct fixture s = {.now_ms = 100000, .retry_after_ms = 5000};
+
+	buf_init(&s.trace, SIZE_MAX);
+	assert_int_equal(mcp_http_new(&config, s.now_ms, &s.h), ST_OK);
+	(void)client_sends(&s, LIST("2") "\n");
+	assert_non_null(strstr(respond(&s, 1, 503, ""), "2: POST"));
+	assert_string_equal(respond(&s, 2, 429, ""), "");
+	mcp_http_skip_backoff(s.h);
+	assert_string_equal(advance_ms(&s, 4999), "");
+	assert_non_null(strstr(advance_ms(&s, 1), "3: POST"));
+	s.retry_after_ms = MCP_HTTP_CLUSTER_TIMEOUT_MS;
+	(void)respond(&s, 3, 429, "{\"error\":{\"message\":\"later\"}}");
+	assert_string_equal(advance_ms(&s, 1), "< loses 2 later\n");
+	fixture_close(&s);
+}
+
+#define RESOURCES(id) "{\"jsonrpc\":\"2.0\",\"id\":" id ",\"method\":\"resources/list\"}"
+
+TEST(status_404_for_an_optional_method_ends_only_a_session_that_is_lost)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)client_sends(&s, RESOURCES("2") "\n");
+	assert_string_equal(respond_and_pass_check(&s, 404, ""),
+	                    "< loses 2 not_executed HTTP 404\n");
+	(void)client_sends(&s, RESOURCES("3") "\n");
+	(void)respond(&s, s.last_request_id, 404, "");
+	assert_non_null(strstr(respond(&s, s.last_request_id, 404, "no such session"),
+	                       "< ends HTTP 404: the upstream session has expired"));
+	fixture_close(&s);
+}
+
+TEST(overlong_event_id_is_not_replaced_by_an_earlier_one)
+{
+	AUTO_BUF events = buf_with_limit(SIZE_MAX);
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)client_sends(&s, CALL("2") "\n");
+	feed_headers(&s, 4, 200, AS_SSE, "");
+	buf_printf(&events, "id: a\n\nid: %020000d\n\n", 1);
+	feed_body(&s, 4, buf_text(&events));
+	assert_string_equal(fail_request(&s, 4, true),
+	                    "< loses 2 response interrupted: no connection; it cannot be resumed, "
+	                    "because its event ID exceeds 16 KiB\n");
 	fixture_close(&s);
 }
