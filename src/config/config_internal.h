@@ -80,8 +80,8 @@ const char *config_nearest_env(const char *word);
 /* Return the Erlang kernel parameter closest to a misspelled word, or NULL if none is similar. */
 const char *config_nearest_kernel(const char *word);
 
-/* Return the severity of an unknown key or variable name (without "ERLMCP_"). It is an error if it
- * resembles a setting that restricts access, because ignoring it would leave the node open. */
-enum config_severity config_unknown_severity(const char *word);
+/* Return whether a variable starts with ERLMCP_, is not empty, and has no known use. That is an
+ * error, because ignoring a misspelled setting could leave the node open. */
+bool config_is_unknown_variable(const char *name, const char *value);
 
 #endif

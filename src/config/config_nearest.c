@@ -1,9 +1,10 @@
 /* Diagnoses misspelled setting names. */
+#include <fnmatch.h>
 #include <string.h>
-#include <strings.h>
 
 #include "config/config_internal.h"
 #include "lib/base/spelling.h"
+#include "lib/base/text.h"
 
 static const char *key_name(size_t i)
 {
@@ -48,19 +49,33 @@ const char *config_nearest_kernel(const char *word)
 	return spelling_nearest(word, key_kernel, config_n_keys);
 }
 
-enum config_severity config_unknown_severity(const char *word)
+/* Kubernetes injects these for each service, and so for any whose name starts with "erlmcp". */
+static bool is_service_link(const char *name, const char *value)
 {
-	static const char *const access_keys[] = {"mcp_token",      "mcp_allowed_hosts",
-	                                          "mcp_hosts",      "http_interface",
-	                                          "dist_interface", "mcp_api_keys"};
+	static const char patterns[] = "*_@(SERVICE_HOST|SERVICE_PORT?(_*)|"
+	                               "PORT_+([0-9])_@(TCP|UDP|SCTP)?(_PROTO|_PORT|_ADDR))";
 
-	if (strncasecmp(word, "oauth_", 6) == 0 || strncasecmp(word, "oidc_", 5) == 0)
-		return DIAGNOSTIC_ERROR;
-	for (size_t i = 0; i < sizeof access_keys / sizeof access_keys[0]; i++) {
-		/* The prefix test catches variants such as mcp_token_file. */
-		if (spelling_distance(word, access_keys[i]) <= 2 ||
-		    strncasecmp(word, access_keys[i], strlen(access_keys[i])) == 0)
-			return DIAGNOSTIC_ERROR;
+	if (fnmatch(patterns, name, FNM_EXTMATCH) == 0)
+		return true;
+	return fnmatch("*_PORT", name, 0) == 0 &&
+	       fnmatch("@(tcp|udp|sctp)://*", value, FNM_EXTMATCH) == 0;
+}
+
+bool config_is_unknown_variable(const char *name, const char *value)
+{
+	/* The programs, the manual, the scripts and the Compose files use these. */
+	static const char *const not_settings[] = {
+	    "ERLMCP_CONTAINER",    "ERLMCP_DIR",        "ERLMCP_INSTALLING", "ERLMCP_KEY",
+	    "ERLMCP_NAMESPACE",    "ERLMCP_NETWORK",    "ERLMCP_OBSERVER",   "ERLMCP_POD",
+	    "ERLMCP_PORT",         "ERLMCP_PROGRAM",    "ERLMCP_ROOT",       "ERLMCP_SCALE_WAIT",
+	    "ERLMCP_STATEFUL_SET", "ERLMCP_SYS_CONFIG", "ERLMCP_VERSION",    "ERLMCP_VICTIM",
+	    "ERLMCP_VM_ARGS"};
+
+	if (!text_starts_with(name, "ERLMCP_") || value[0] == '\0' || config_find_env(name) >= 0)
+		return false;
+	for (size_t i = 0; i < sizeof not_settings / sizeof not_settings[0]; i++) {
+		if (strcmp(name, not_settings[i]) == 0)
+			return false;
 	}
-	return DIAGNOSTIC_WARNING;
+	return !is_service_link(name, value);
 }

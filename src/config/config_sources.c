@@ -95,12 +95,14 @@ static void report_unknown_setting(struct sys_config_parser *s, const char *app,
                                    bool kernel)
 {
 	const char *suggestion = kernel ? config_nearest_kernel(name) : config_nearest_key(name);
+	enum config_severity severity = DIAGNOSTIC_ERROR;
 
-	config_report(
-	    s->c, kernel && suggestion == NULL ? DIAGNOSTIC_NOTE : config_unknown_severity(name),
-	    "%s: {%s,[{%s,...}]} is not used here%s%s%s", s->path, app, name,
-	    suggestion == NULL ? "" : "; did you mean ", suggestion == NULL ? "" : suggestion,
-	    suggestion == NULL ? "" : "?");
+	/* Erlang has many kernel parameters that mean nothing here. */
+	if (kernel)
+		severity = suggestion == NULL ? DIAGNOSTIC_NOTE : DIAGNOSTIC_WARNING;
+	config_report(s->c, severity, "%s: {%s,[{%s,...}]} is not used here%s%s%s", s->path, app,
+	              name, suggestion == NULL ? "" : "; did you mean ",
+	              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 }
 
 static void parse_setting(struct sys_config_parser *s, const char *app, const struct term *pair)
@@ -226,39 +228,22 @@ const char *config_getenv(const struct config_input *in, const char *name)
 	return NULL;
 }
 
-/* Return true for ERLMCP_ variables that are not settings: those that the programs read directly,
- * and those that Kubernetes injects for a service named erlmcp. */
-static bool is_reserved_variable(const char *name)
-{
-	static const char *const known[] = {"ERLMCP_ROOT", "ERLMCP_VM_ARGS", "ERLMCP_SYS_CONFIG",
-	                                    "ERLMCP_CONTAINER", "ERLMCP_DIR"};
-
-	for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
-		if (strcmp(name, known[i]) == 0)
-			return true;
-	}
-	return strncmp(name, "ERLMCP_SERVICE_", 15) == 0 || strncmp(name, "ERLMCP_PORT", 11) == 0;
-}
-
 static void report_unknown_variable(struct config *c, const char *entry)
 {
 	const char *equals = strchr(entry, '=');
-	char name[64];
+	char name[CONFIG_LOCATION_MAX];
 	const char *suggestion;
 
-	if (strncmp(entry, "ERLMCP_", 7) != 0 || equals == NULL ||
-	    (size_t)(equals - entry) >= sizeof name)
+	if (equals == NULL)
 		return;
-	memcpy(name, entry, (size_t)(equals - entry));
-	name[equals - entry] = '\0';
-	if (config_find_env(name) >= 0 || is_reserved_variable(name))
-		return;
-	if (equals[1] == '\0')
+	config_snprintf(name, sizeof name, "%.*s", (int)(equals - entry), entry);
+	if (!config_is_unknown_variable(name, equals + 1))
 		return;
 	suggestion = config_nearest_env(name);
-	config_report(c, config_unknown_severity(name + strlen("ERLMCP_")),
-	              "unknown environment variable %s%s%s%s", name,
-	              suggestion == NULL ? "; see `erlmcp config --help`" : "; did you mean ",
+	config_report(c, DIAGNOSTIC_ERROR, "unknown environment variable %s%s%s%s", name,
+	              suggestion == NULL ? "; remove or rename it, because ERLMCP_ is reserved for "
+	                                   "the settings in `erlmcp config --help`"
+	                                 : "; did you mean ",
 	              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
 }
 

@@ -207,11 +207,17 @@ static void handle_env(struct reader *r, size_t pos, size_t end)
 	}
 	name = word_at(r, pos + 1)->text;
 	k = config_find_env(name);
-	if (k < 0) {
+	if (k >= 0) {
+		set_key(r, k, pos + 2, word_at(r, pos + 2)->text);
+	} else if (config_is_unknown_variable(name, word_at(r, pos + 2)->text)) {
+		const char *suggestion = config_nearest_env(name);
+
+		report_at(r, DIAGNOSTIC_ERROR, pos, "-env %s is unknown%s%s%s", name,
+		          suggestion == NULL ? "; see `erlmcp config --help`" : "; did you mean ",
+		          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
+	} else {
 		report_at(r, DIAGNOSTIC_NOTE, pos, "-env %s is ignored", name);
-		return;
 	}
-	set_key(r, k, pos + 2, word_at(r, pos + 2)->text);
 }
 
 static void handle_kernel_param(struct reader *r, size_t pos)
@@ -250,7 +256,7 @@ static void handle_erlmcp_param(struct reader *r, size_t pos)
 		return;
 	}
 	suggestion = config_nearest_key(name);
-	report_at(r, config_unknown_severity(name), pos, "-erlmcp %s is unknown%s%s%s", name,
+	report_at(r, DIAGNOSTIC_ERROR, pos, "-erlmcp %s is unknown%s%s%s", name,
 	          suggestion == NULL ? "; `erlmcp config --help` lists all keys"
 	                             : "; did you mean ",
 	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");

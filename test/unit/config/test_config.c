@@ -212,8 +212,7 @@ TEST(invalid_sys_config_structure_is_explained)
 	assert_int_equal(load(&pair), ST_INVALID);
 	assert_diagnostic(&pair, "is not a {key,Value} pair");
 	teardown(&pair);
-	assert_int_equal(load(&key), ST_OK);
-	assert_diagnostic(&key, "warning: ");
+	assert_int_equal(load(&key), ST_INVALID);
 	assert_diagnostic(&key, "did you mean quorum_size?");
 	teardown(&key);
 }
@@ -346,7 +345,7 @@ TEST(unknown_setting_suggests_closest_match)
 	                    mutable_copy("ERLMCP_ROOT=/opt/erlmcp")},
 	};
 
-	assert_int_equal(load(&s), ST_OK);
+	assert_int_equal(load(&s), ST_INVALID);
 	assert_diagnostic(&s, "vm.args:1:1: flag -nmae is unknown; did you mean -name?");
 	assert_diagnostic(
 	    &s, "vm.args:2:9: -kernel net_tiktime is unknown; did you mean net_ticktime?");
@@ -818,15 +817,46 @@ TEST(diagnostics_over_limit_are_counted)
 	teardown(&s);
 }
 
-TEST(misspelled_host_restriction_is_an_error)
+TEST(unknown_setting_is_an_error)
 {
-	struct config_fixture s = {.environment = {mutable_copy("ERLMCP_MCP_HOST=a"),
-	                                           mutable_copy("ERLMCP_MCP_ALLOWED_HOST=a")}};
+	struct config_fixture cases[] = {
+	    {.environment = {mutable_copy("ERLMCP_MCP_RULE_FILE=a")}},
+	    {.vm_args = "-env ERLMCP_MCP_RULE_FILE a"},
+	    {.vm_args = "-erlmcp mcp_rule_file a"},
+	    {.sys_config = "[{erlmcp,[{mcp_rule_file,a}]}]."},
+	    {.environment = {mutable_copy("ERLMCP_HTP_PORT=80")}},
+	    {.environment = {mutable_copy("ERLMCP_PORTS=80")}},
+	    {.environment = {mutable_copy("ERLMCP_A_NAME_THAT_IS_LONGER_THAN_THAT_OF_ANY_SETTING_"
+	                                  "AND_THAN_64_BYTES=1")}},
+	};
+	static const char *const expected[] = {
+	    "did you mean ERLMCP_MCP_RULES_FILE?", "did you mean ERLMCP_MCP_RULES_FILE?",
+	    "did you mean mcp_rules_file?",        "did you mean mcp_rules_file?",
+	    "did you mean ERLMCP_HTTP_PORT?",      "unknown environment variable ERLMCP_PORTS",
+	    "64_BYTES; remove or rename it"};
 
-	assert_int_not_equal(load(&s), ST_OK);
-	assert_diagnostic(&s, "error: unknown environment variable ERLMCP_MCP_HOST;");
-	assert_diagnostic(&s, "error: unknown environment variable ERLMCP_MCP_ALLOWED_HOST;");
-	teardown(&s);
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		assert_int_equal(load(&cases[i]), ST_INVALID);
+		assert_diagnostic(&cases[i], expected[i]);
+		teardown(&cases[i]);
+	}
+}
+
+TEST(variables_that_kubernetes_injects_are_accepted)
+{
+	static const char *const variables[] = {
+	    "ERLMCP_SERVICE_HOST=10.0.0.9",          "ERLMCP_PORT=tcp://10.0.0.9:80",
+	    "ERLMCP_PORT_80_TCP_ADDR=10.0.0.9",      "ERLMCP_HAPROXY_SERVICE_HOST=10.0.0.9",
+	    "ERLMCP_HAPROXY_SERVICE_PORT=80",        "ERLMCP_HAPROXY_SERVICE_PORT_HTTP=80",
+	    "ERLMCP_HAPROXY_PORT=tcp://10.0.0.9:80", "ERLMCP_HAPROXY_PORT_80_TCP=tcp://10.0.0.9:80",
+	    "ERLMCP_HAPROXY_PORT_80_TCP_PROTO=tcp",  "ERLMCP_HAPROXY_PORT_53_UDP_PORT=53"};
+
+	for (size_t i = 0; i < sizeof variables / sizeof variables[0]; i++) {
+		struct config_fixture s = {.environment = {mutable_copy(variables[i])}};
+
+		assert_int_equal(load(&s), ST_OK);
+		teardown(&s);
+	}
 }
 
 BEFORE_ALL_TESTS()
