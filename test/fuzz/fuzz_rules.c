@@ -13,8 +13,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void check_decision(const struct access_rules *rules, const struct caller *caller,
                            enum catalog_kind kind, const char *name)
 {
-	const struct access_target one = {kind, "files", name, "files_", NULL, 0};
-	const struct access_target all = {kind, "files", NULL, "files_", NULL, 0};
+	const struct access_target one = {kind, "files", name, "files_", NULL, 0, NULL};
+	const struct access_target all = {kind, "files", NULL, "files_", NULL, 0, NULL};
 	struct buf text;
 	bool allowed;
 

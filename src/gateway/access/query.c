@@ -28,7 +28,8 @@ static bool explain_route(const struct gateway *gw, const struct caller *caller,
 	    route->name,
 	    route->source->provider == NULL ? "" : upstream_prefix(route->source->provider),
 	    opaque,
-	    0};
+	    0,
+	    kind == CATALOG_TOOL ? route->entry : NULL};
 
 	if (arguments != NULL && opaque == NULL) {
 		buf_printf(b, "  the arguments are not valid JSON\n");

@@ -9,6 +9,7 @@
 
 #include "auth/identity/allow_list.h"
 #include "auth/identity/caller.h"
+#include "gateway/access/rule_fit.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
@@ -16,7 +17,15 @@
 #include "mcp/ambiguity.h"
 #include "mcp/list_hash.h"
 #include "mcp/schema.h"
+#include "mcp/schema_analysis.h"
 #include "mcp/schema_lint.h"
+
+/* After ineffective rules have taken this much work, a decision tries no further rules. */
+enum { INEFFECTIVE_WORK_MAX = 4 * RULE_FIT_WORK_MAX };
+
+#define INEFFECTIVE_TEXT                                                                         \
+	"the rule constrains other arguments or types than this tool has, so it does not grant " \
+	"the tool with any arguments until an operator corrects it"
 
 enum { VIOLATIONS_TEXT_MAX = 1024 }; /* a denial that is this long names no further constraints */
 
@@ -572,14 +581,35 @@ static bool match_arguments(const struct rule *rule, const struct access_target 
 	return false;
 }
 
+/* Return whether a rule is ineffective for the target's tool, and subtract the work from *budget.
+ */
+static bool is_ineffective(const struct rule *rule, const struct access_target *t, size_t *budget)
+{
+	struct tool_signature signature = {0};
+	size_t work_left = SIZE_MAX; /* a fit that is cut short would count as effective */
+	struct rule_fit fit;
+	bool result;
+
+	if (t->tool == NULL)
+		return false;
+	tool_signature_read(&signature, t->tool, &work_left);
+	fit = rule_fit_compute(rule->arguments, &signature, &work_left);
+	result = rule_fit_is_ineffective(&fit);
+	rule_fit_close(&fit);
+	tool_signature_close(&signature);
+	(void)schema_charge(budget, SIZE_MAX - work_left);
+	return result;
+}
+
 /* Return the index of the first rule whose "arguments" grant the target, or rules->n. */
 static size_t find_constrained_grant(const struct access_rules *rules, const struct caller *caller,
                                      const struct access_target *t, struct buf *violations)
 {
 	json_auto_t *decoded = NULL;
+	size_t fit_work_left = INEFFECTIVE_WORK_MAX;
 	size_t work_left = 0;
 
-	for (size_t i = 0; i < rules->n; i++) {
+	for (size_t i = 0; i < rules->n && fit_work_left > 0; i++) {
 		const struct rule *rule = rules->rules[i];
 
 		if (rule->schema == NULL || !rule_matches(rules, i, caller, t))
@@ -588,11 +618,16 @@ static size_t find_constrained_grant(const struct access_rules *rules, const str
 			violations = NULL;
 		if (violations != NULL && violations->len > 0)
 			buf_printf(violations, "; or ");
-		if (t->arguments == NULL ||
-		    match_arguments(rule, t, &decoded, &work_left, violations))
+		if (t->arguments != NULL &&
+		    !match_arguments(rule, t, &decoded, &work_left, violations)) {
+			if (work_left == 0)
+				break;
+			continue;
+		}
+		if (!is_ineffective(rule, t, &fit_work_left))
 			return i;
-		if (work_left == 0)
-			break;
+		if (violations != NULL)
+			buf_printf(violations, INEFFECTIVE_TEXT);
 	}
 	return rules->n;
 }
@@ -700,10 +735,15 @@ static void explain_name(const json_t *patterns, const struct access_target *t, 
 static void explain_arguments(const struct rule *rule, const struct access_target *t, struct buf *b)
 {
 	json_auto_t *decoded = NULL;
+	size_t fit_work_left = INEFFECTIVE_WORK_MAX;
 	size_t work_left = 0;
 
+	if (is_ineffective(rule, t, &fit_work_left)) {
+		buf_printf(b, " is ineffective: " INEFFECTIVE_TEXT "\n");
+		return;
+	}
 	buf_printf(b, " rejects the arguments: ");
-	if (match_arguments(rule, t, &decoded, &work_left, b))
+	if (t->arguments == NULL || match_arguments(rule, t, &decoded, &work_left, b))
 		buf_printf(b, "earlier rules have used up the work limit");
 	buf_printf(b, "\n");
 }

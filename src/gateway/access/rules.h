@@ -41,6 +41,9 @@ struct access_target {
 	/* Their gateway_name_digest(), if access_allows() should remember its verdict, or else 0.
 	 */
 	uint64_t arguments_digest;
+	/* The definition of a tool that is about to be called, or NULL. A rule that is ineffective
+	 * for it (gateway/access/rule_fit.h) does not grant it. Needs an arguments_digest of 0. */
+	const struct catalog_entry *tool;
 };
 
 /* Validate a parsed rules file and add a reference to it. Returns ST_INVALID with the rule, the

@@ -5,13 +5,13 @@
 #include <string.h>
 
 #include "auth/identity/caller.h"
+#include "gateway/access/rule_fit.h"
 #include "gateway/access/rules.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
 #include "mcp/catalog_view.h"
-#include "mcp/payload.h"
 #include "mcp/schema_analysis.h"
 #include "upstream/catalog.h"
 
@@ -19,11 +19,9 @@
 enum {
 	UPSTREAM_WORK_MAX = 128 << 20, /* bounds the time by which one server delays a change */
 	WORK_PER_RULE = 2 << 20,       /* is added to that for each rule that names the server */
-	TOOL_WORK_MAX = 2 << 20,       /* so that one tool's schema cannot use all of it */
 	STEP_WORK = 4 << 20,           /* after this much, a step starts no other tool */
 	STEP_WORK_MAX = 16 << 20,
 	WORK_PER_MATCH = 50,
-	WORK_PER_DECODED_BYTE = 8,
 	NAMES_SHOWN_MAX = 8,
 };
 
@@ -68,24 +66,13 @@ struct comparison {
 	size_t index;              /* of the rule that is being compared */
 };
 
-/* A tool's arguments. Nested ones have names such as "files.path". */
-struct signature {
+/* A tool that is being compared with the rules. */
+struct compared_tool {
 	struct access_target target;
-	json_t *declared; /* the path of each argument, by its name; NULL until it is needed */
-	json_t *parents;  /* its keys are the arguments whose members are declared */
-	bool is_known;    /* the tool's schema could be read completely */
+	struct tool_signature signature;
 	/* For each number from number_shapes(), the enum warning_kind of its fit: */
 	bool has_kind[ACCESS_RULES_MAX];
 	uint8_t kinds[ACCESS_RULES_MAX];
-};
-
-/* How a rule fits a tool. The objects are sets of names. */
-struct fit {
-	const struct signature *tool;
-	json_t *missing;  /* the constrained arguments that the tool lacks */
-	json_t *open;     /* the tool's arguments that are not constrained */
-	json_t *mistyped; /* those of them that have a constraint for the wrong type */
-	bool is_known;    /* the sets are complete */
 };
 
 static json_t *rule_at(const struct access_rules *rules, size_t index)
@@ -102,106 +89,6 @@ static json_t *arguments_at(const struct access_rules *rules, size_t index)
 
 /* --- One rule and one tool ------------------------------------------------------------------- */
 
-static const json_t *last_key(const struct subschema *at)
-{
-	return json_array_get(at->path, json_array_size(at->path) - 1);
-}
-
-static void note_declared(void *arg, const struct subschema *at)
-{
-	struct signature *tool = arg;
-
-	if (at->is_condition)
-		return;
-	if (json_array_size(at->path) > 0)
-		(void)json_object_set(tool->declared, at->name, at->path);
-	if (json_object_size(json_object_get(at->schema, "properties")) > 0)
-		(void)json_object_set_new(tool->parents, at->name, json_true());
-}
-
-/* An argument whose members are not declared may have any. */
-static bool may_have_argument(const struct signature *tool, const json_t *path)
-{
-	AUTO_BUF name = buf_with_limit(SIZE_MAX);
-
-	for (size_t i = 0; i < json_array_size(path); i++) {
-		buf_printf(&name, "%s%s", i == 0 ? "" : ".",
-		           json_string_value(json_array_get(path, i)));
-		if (json_object_get(tool->declared, buf_text(&name)) == NULL)
-			return false;
-		if (json_object_get(tool->parents, buf_text(&name)) == NULL)
-			break;
-	}
-	return true;
-}
-
-static void note_constraint(void *arg, const struct subschema *at)
-{
-	struct fit *fit = arg;
-
-	if (json_is_false(at->schema) || !schema_restricts_value(at->schema) ||
-	    json_is_str(last_key(at), SCHEMA_OTHER_PROPERTIES))
-		return;
-	if (!may_have_argument(fit->tool, at->path))
-		(void)json_object_set_new(fit->missing, at->name, json_true());
-}
-
-static void read_signature(struct signature *tool, const struct catalog_entry *entry,
-                           size_t *budget)
-{
-	json_auto_t *input_schema = NULL;
-	json_auto_t *decoded = NULL;
-	size_t work_left = TOOL_WORK_MAX;
-
-	if (tool->declared != NULL || *budget == 0)
-		return;
-	tool->declared = json_object();
-	tool->parents = json_object();
-	input_schema = payload_member(entry->definition, "inputSchema");
-	if (schema_charge(&work_left, WORK_PER_DECODED_BYTE * entry->text.json.len))
-		decoded = payload_decode(input_schema, NULL);
-	schema_walk(decoded, note_declared, tool, &work_left);
-	tool->is_known = decoded != NULL && work_left > 0;
-	(void)schema_charge(budget, TOOL_WORK_MAX - work_left);
-}
-
-/* Release the result with close_fit(). */
-static struct fit compute_fit(json_t *arguments, const struct signature *tool, size_t *budget)
-{
-	struct fit fit = {.tool = tool};
-	size_t work_left = TOOL_WORK_MAX;
-	const char *name;
-	json_t *path;
-
-	if (!tool->is_known || *budget == 0)
-		return fit;
-	fit.missing = json_object();
-	fit.open = json_object();
-	fit.mistyped = json_object();
-	json_object_foreach (tool->declared, name, path) {
-		enum schema_restriction restriction;
-
-		if (json_object_get(tool->parents, name) != NULL)
-			continue;
-		restriction = schema_restriction_at(arguments, path, &work_left);
-		if (restriction != SCHEMA_RESTRICTED)
-			(void)json_object_set_new(fit.open, name, json_true());
-		if (restriction == SCHEMA_WRONG_TYPE)
-			(void)json_object_set_new(fit.mistyped, name, json_true());
-	}
-	schema_walk(arguments, note_constraint, &fit, &work_left);
-	fit.is_known = work_left > 0;
-	(void)schema_charge(budget, TOOL_WORK_MAX - work_left);
-	return fit;
-}
-
-static void close_fit(struct fit *fit)
-{
-	json_decref(fit->missing);
-	json_decref(fit->open);
-	json_decref(fit->mistyped);
-}
-
 static bool is_subset(json_t *names, const json_t *all)
 {
 	const char *name;
@@ -212,15 +99,6 @@ static bool is_subset(json_t *names, const json_t *all)
 			return false;
 	}
 	return true;
-}
-
-static bool is_ineffective(const struct fit *fit)
-{
-	if (!fit->is_known)
-		return false;
-	if (json_object_size(fit->mistyped) > 0)
-		return true;
-	return json_object_size(fit->missing) > 0 && json_object_size(fit->open) > 0;
 }
 
 static void append_names(json_t *names, struct buf *ret)
@@ -239,9 +117,9 @@ static void append_names(json_t *names, struct buf *ret)
 }
 
 /* Return a new string, or NULL if the rule fits. */
-static json_t *describe_fit(const struct fit *fit, size_t index)
+static json_t *describe_fit(const struct rule_fit *fit, const struct access_target *tool,
+                            size_t index)
 {
-	const struct access_target *tool = &fit->tool->target;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	buf_printf(&text, "rule %zu: tool \"%s\" of %s ", index + 1, tool->name, tool->upstream);
@@ -255,7 +133,7 @@ static json_t *describe_fit(const struct fit *fit, size_t index)
 		append_names(fit->mistyped, &text);
 		buf_printf(&text, " does not apply to its \"type\". Use \"items\" for an array, "
 		                  "and \"pattern\" for a string");
-	} else if (is_ineffective(fit)) {
+	} else if (rule_fit_is_ineffective(fit)) {
 		buf_printf(&text, "is not confined: it has no argument ");
 		append_names(fit->missing, &text);
 		buf_printf(&text, ", and the rule allows any ");
@@ -302,7 +180,7 @@ static json_t *number_shapes(const struct access_rules *rules)
 		json_t *shape = json_deep_copy(arguments_at(rules, i));
 		json_auto_t *own = json_integer((json_int_t)i);
 		char *text = json_dumps(shape, JSON_COMPACT);
-		size_t work_left = TOOL_WORK_MAX;
+		size_t work_left = RULE_FIT_WORK_MAX;
 
 		/* A reference could lead into one of the values. */
 		if (text != NULL && strstr(text, "$ref") == NULL) {
@@ -412,7 +290,7 @@ static bool adds_callers_cached(struct comparison *comparison, size_t old_index)
 	return !json_is_false(json_object_get(comparison->added_callers, key));
 }
 
-static bool fits_no_worse(const struct fit *fit, const struct fit *old)
+static bool fits_no_worse(const struct rule_fit *fit, const struct rule_fit *old)
 {
 	return is_subset(fit->missing, old->missing) && is_subset(fit->open, old->open) &&
 	       is_subset(fit->mistyped, old->mistyped);
@@ -420,26 +298,28 @@ static bool fits_no_worse(const struct fit *fit, const struct fit *old)
 
 /* Return whether a rule in force grants the tool to the same callers, and fits it no better. If a
  * fit is not known, the grant is enough, so that a server's schemas cannot block a withdrawal. */
-static bool is_inherited(struct comparison *comparison, const struct fit *fit)
+static bool is_inherited(struct comparison *comparison, const struct access_target *tool,
+                         const struct rule_fit *fit)
 {
 	const struct access_rules *in_force = comparison->check->in_force;
 	bool inherited = false;
 
 	for (size_t i = 0; !inherited && rule_at(in_force, i) != NULL; i++) {
 		json_t *old_arguments = arguments_at(in_force, i);
-		struct fit old;
+		struct rule_fit old;
 
 		if (!schema_charge(&comparison->inheritance_work_left, WORK_PER_MATCH))
 			return false;
-		if (old_arguments == NULL || !access_rules_cover(in_force, i, &fit->tool->target))
+		if (old_arguments == NULL || !access_rules_cover(in_force, i, tool))
 			continue;
 		if (adds_callers_cached(comparison, i))
 			continue;
 		if (!fit->is_known)
 			return true;
-		old = compute_fit(old_arguments, fit->tool, &comparison->inheritance_work_left);
+		old =
+		    rule_fit_compute(old_arguments, fit->tool, &comparison->inheritance_work_left);
 		inherited = !old.is_known || fits_no_worse(fit, &old);
-		close_fit(&old);
+		rule_fit_close(&old);
 	}
 	return inherited;
 }
@@ -457,11 +337,11 @@ static bool count_warning(struct comparison *comparison, enum warning_kind kind)
 	return false;
 }
 
-static enum warning_kind classify_fit(const struct fit *fit)
+static enum warning_kind classify_fit(const struct rule_fit *fit)
 {
 	if (!fit->is_known)
 		return UNCOMPARED;
-	if (is_ineffective(fit))
+	if (rule_fit_is_ineffective(fit))
 		return INEFFECTIVE;
 	if (json_object_size(fit->missing) > 0)
 		return MISSING_ARGUMENT;
@@ -483,13 +363,14 @@ static bool needs_description(struct comparison *comparison, enum warning_kind k
 	return count_warning(comparison, kind);
 }
 
-static void report_fit(struct comparison *comparison, const struct fit *fit)
+static void report_fit(struct comparison *comparison, const struct access_target *tool,
+                       const struct rule_fit *fit)
 {
 	json_t *text;
 
-	if (comparison->warnings == NULL && is_inherited(comparison, fit))
+	if (comparison->warnings == NULL && is_inherited(comparison, tool, fit))
 		return;
-	text = describe_fit(fit, comparison->index);
+	text = describe_fit(fit, tool, comparison->index);
 	if (!fit->is_known) {
 		json_decref(comparison->uncompared);
 		comparison->uncompared = text;
@@ -500,23 +381,23 @@ static void report_fit(struct comparison *comparison, const struct fit *fit)
 	}
 }
 
-static void compare_rule(struct comparison *comparison, struct signature *tool)
+static void compare_rule(struct comparison *comparison, struct compared_tool *tool)
 {
 	const size_t index = comparison->index;
 	const json_t *first = json_array_get(comparison->shapes, index);
 	const size_t shape = first == NULL ? index : (size_t)json_integer_value(first);
 	const bool is_repeated = tool->has_kind[shape];
-	struct fit fit;
+	struct rule_fit fit;
 
 	if (is_repeated && !needs_description(comparison, tool->kinds[shape]))
 		return;
-	fit = compute_fit(arguments_at(comparison->check->rules, index), tool,
-	                  &comparison->work_left);
+	fit = rule_fit_compute(arguments_at(comparison->check->rules, index), &tool->signature,
+	                       &comparison->work_left);
 	tool->has_kind[shape] = true;
 	tool->kinds[shape] = (uint8_t)classify_fit(&fit);
 	if (is_repeated || needs_description(comparison, tool->kinds[shape]))
-		report_fit(comparison, &fit);
-	close_fit(&fit);
+		report_fit(comparison, &tool->target, &fit);
+	rule_fit_close(&fit);
 }
 
 static bool should_continue(const struct comparison *comparison)
@@ -553,8 +434,10 @@ static json_t *select_rules(const struct comparison *comparison,
 static void compare_tool(struct comparison *comparison, const json_t *indexes,
                          const struct catalog_source *source, const struct catalog_entry *entry)
 {
-	struct signature tool = {
-	    .target = {CATALOG_TOOL, upstream_of(source), entry->name, source->prefix, NULL, 0}};
+	struct compared_tool tool = {.target = {.kind = CATALOG_TOOL,
+	                                        .upstream = upstream_of(source),
+	                                        .name = entry->name,
+	                                        .prefix = source->prefix}};
 	const bool needs_operator =
 	    source->name == NULL && text_starts_with(entry->name, "erlmcp_");
 
@@ -566,11 +449,10 @@ static void compare_tool(struct comparison *comparison, const json_t *indexes,
 		(void)schema_charge(&comparison->work_left, WORK_PER_MATCH);
 		if (!access_rules_cover(comparison->check->rules, comparison->index, &tool.target))
 			continue;
-		read_signature(&tool, entry, &comparison->work_left);
+		tool_signature_read(&tool.signature, entry, &comparison->work_left);
 		compare_rule(comparison, &tool);
 	}
-	json_decref(tool.declared);
-	json_decref(tool.parents);
+	tool_signature_close(&tool.signature);
 }
 
 static void compare_source(struct comparison *comparison, const struct catalog_source *source)

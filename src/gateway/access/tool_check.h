@@ -1,9 +1,5 @@
 /* Compares the "arguments" of access rules with the input schemas of the tools that they grant.
- *
- * A rule is ineffective for a tool if it constrains an argument that the tool lacks, and leaves one
- * open that the tool has. Servers ignore unknown arguments, so a caller can satisfy such a rule
- * without being confined. So is a rule whose constraint is for the wrong type.
- * See doc/reference/argument-rules.md. Performs no I/O. */
+ * gateway/access/rule_fit.h defines when a rule is ineffective. Performs no I/O. */
 #ifndef GATEWAY_ACCESS_TOOL_CHECK_H
 #define GATEWAY_ACCESS_TOOL_CHECK_H
 

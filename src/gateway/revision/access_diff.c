@@ -310,7 +310,7 @@ static bool side_allows(struct side *side, const struct caller *caller,
 		side->selected = access_rules_select(side->input.rules, caller);
 	return access_rules_allow(
 	    side->selected != NULL ? side->selected : side->input.rules, caller,
-	    &(struct access_target){kind, source->name, name, source->prefix, NULL, 0});
+	    &(struct access_target){kind, source->name, name, source->prefix, NULL, 0, NULL});
 }
 
 /* A server can have resources that it does not list, and other lists for each connected user. */
@@ -393,7 +393,7 @@ static json_t *list_entries(struct side *side, const struct caller *caller, cons
 
 		for (size_t i = 0; (entry = catalog_at(source->catalog, kind, i)) != NULL; i++) {
 			const struct access_target target = {
-			    kind, source->name, entry->name, source->prefix, NULL, 0};
+			    kind, source->name, entry->name, source->prefix, NULL, 0, NULL};
 			json_auto_t *label = NULL;
 
 			*work += WORK_PER_ENTRY + side->n_own;

@@ -108,7 +108,7 @@ TEST(callers_are_matched)
 		(void)snprintf(rule, sizeof rule, "{%s, 'upstreams': ['*']}", cases[i].keys);
 		assert_int_equal(
 		    allows(rule, cases[i].who,
-		           (struct access_target){CATALOG_TOOL, "u", "t", "", NULL, 0}),
+		           (struct access_target){CATALOG_TOOL, "u", "t", "", NULL, 0, NULL}),
 		    cases[i].allowed);
 	}
 }
@@ -125,32 +125,32 @@ TEST(targets_are_matched)
 	    "file:///pub//secret/x",  "file:///pub/SECRET/x",
 	    "file:///pub/./secret/x", "file:///pub/sec%09ret/x"};
 
-	assert_true(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "ls", "u_", NULL, 0}));
-	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "v", "ls", "v_", NULL, 0}));
-	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, NULL, "ls", NULL, NULL, 0}));
-	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "rm", "u_", NULL, 0}));
-	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "mv", "u_", NULL, 0}));
-	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", NULL, "u_", NULL, 0}));
-	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_PROMPT, "u", "p", "u_", NULL, 0}));
-	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_METHOD, "u", "x/y", "u_", NULL, 0}));
-	assert_false(
-	    allows(rule, alice,
-	           (struct access_target){CATALOG_TEMPLATE, "u", "file:///pub/{x}", "", NULL, 0}));
+	assert_true(allows(rule, alice,
+	                   (struct access_target){CATALOG_TOOL, "u", "ls", "u_", NULL, 0, NULL}));
+	assert_false(allows(rule, alice,
+	                    (struct access_target){CATALOG_TOOL, "v", "ls", "v_", NULL, 0, NULL}));
+	assert_false(allows(rule, alice,
+	                    (struct access_target){CATALOG_TOOL, NULL, "ls", NULL, NULL, 0, NULL}));
+	assert_false(allows(rule, alice,
+	                    (struct access_target){CATALOG_TOOL, "u", "rm", "u_", NULL, 0, NULL}));
+	assert_false(allows(rule, alice,
+	                    (struct access_target){CATALOG_TOOL, "u", "mv", "u_", NULL, 0, NULL}));
+	assert_false(allows(rule, alice,
+	                    (struct access_target){CATALOG_TOOL, "u", NULL, "u_", NULL, 0, NULL}));
+	assert_false(allows(rule, alice,
+	                    (struct access_target){CATALOG_PROMPT, "u", "p", "u_", NULL, 0, NULL}));
+	assert_false(allows(
+	    rule, alice, (struct access_target){CATALOG_METHOD, "u", "x/y", "u_", NULL, 0, NULL}));
+	assert_false(allows(
+	    rule, alice,
+	    (struct access_target){CATALOG_TEMPLATE, "u", "file:///pub/{x}", "", NULL, 0, NULL}));
 	assert_true(allows(
 	    rule, alice,
-	    (struct access_target){CATALOG_RESOURCE, "u", "file:///pub/a%20b", "", NULL, 0}));
+	    (struct access_target){CATALOG_RESOURCE, "u", "file:///pub/a%20b", "", NULL, 0, NULL}));
 	for (size_t i = 0; i < sizeof denied_uris / sizeof denied_uris[0]; i++)
-		assert_false(allows(
-		    rule, alice,
-		    (struct access_target){CATALOG_RESOURCE, "u", denied_uris[i], "", NULL, 0}));
+		assert_false(allows(rule, alice,
+		                    (struct access_target){CATALOG_RESOURCE, "u", denied_uris[i],
+		                                           "", NULL, 0, NULL}));
 }
 
 TEST(exclusion_limits_a_wildcard)
@@ -158,13 +158,13 @@ TEST(exclusion_limits_a_wildcard)
 	static const char rule[] = "{'users': ['*'], 'upstreams': ['u'], 'prompts': ['*'], "
 	                           "'tools': ['*', '!force_push'], 'resources': ['*']}";
 	static const struct access_target denied[] = {
-	    {CATALOG_TOOL, "u", "force_push", "u_", NULL, 0},
-	    {CATALOG_TOOL, "u", NULL, "u_", NULL, 0}, /* an unlisted spelling */
-	    {CATALOG_METHOD, "u", "git/force_push", "u_", NULL, 0},
+	    {CATALOG_TOOL, "u", "force_push", "u_", NULL, 0, NULL},
+	    {CATALOG_TOOL, "u", NULL, "u_", NULL, 0, NULL}, /* an unlisted spelling */
+	    {CATALOG_METHOD, "u", "git/force_push", "u_", NULL, 0, NULL},
 	};
 
-	assert_true(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "push", "u_", NULL, 0}));
+	assert_true(allows(rule, alice,
+	                   (struct access_target){CATALOG_TOOL, "u", "push", "u_", NULL, 0, NULL}));
 	for (size_t i = 0; i < sizeof denied / sizeof denied[0]; i++)
 		assert_false(allows(rule, alice, denied[i]));
 }
@@ -182,20 +182,22 @@ TEST(query_and_fragment_do_not_evade_patterns)
 	    "f:///srv/%2Eenv?x", "f:///srv/.env ",    "f:///srv/.env/"};
 
 	for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++)
-		assert_true(
-		    allows(rule, alice,
-		           (struct access_target){CATALOG_RESOURCE, "u", allowed[i], "", NULL, 0}));
+		assert_true(allows(
+		    rule, alice,
+		    (struct access_target){CATALOG_RESOURCE, "u", allowed[i], "", NULL, 0, NULL}));
 	for (size_t i = 0; i < sizeof denied / sizeof denied[0]; i++)
-		assert_false(
-		    allows(rule, alice,
-		           (struct access_target){CATALOG_RESOURCE, "u", denied[i], "", NULL, 0}));
+		assert_false(allows(
+		    rule, alice,
+		    (struct access_target){CATALOG_RESOURCE, "u", denied[i], "", NULL, 0, NULL}));
 }
 
 TEST(reserved_command_tools_need_the_operator_role)
 {
-	const struct access_target status = {CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL, 0};
-	const struct access_target own = {CATALOG_TOOL, NULL, "deploy", NULL, NULL, 0};
-	const struct access_target namesake = {CATALOG_TOOL, "u", "erlmcp_status", "", NULL, 0};
+	const struct access_target status = {CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL, 0,
+	                                     NULL};
+	const struct access_target own = {CATALOG_TOOL, NULL, "deploy", NULL, NULL, 0, NULL};
+	const struct access_target namesake = {CATALOG_TOOL, "u", "erlmcp_status", "", NULL, 0,
+	                                       NULL};
 
 	assert_true(allows(NULL, "anonymous", status));
 	assert_true(allows(NULL, "token", status));
@@ -274,8 +276,8 @@ TEST(arguments_must_satisfy_one_rule)
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		json_auto_t *arguments = load("", cases[i].arguments);
-		const struct access_target target = {CATALOG_TOOL, "u",       cases[i].tool,
-		                                     "",           arguments, 0};
+		const struct access_target target = {CATALOG_TOOL, "u", cases[i].tool, "",
+		                                     arguments,    0,   NULL};
 
 		assert_int_equal(allows(rules, alice, target), cases[i].allowed);
 	}
@@ -338,7 +340,7 @@ TEST(unknown_caller_is_denied)
 
 	assert_non_null(rules);
 	assert_false(access_rules_allow(
-	    rules, &unknown, &(struct access_target){CATALOG_TOOL, "u", "t", "", NULL, 0}));
+	    rules, &unknown, &(struct access_target){CATALOG_TOOL, "u", "t", "", NULL, 0, NULL}));
 	assert_false(access_rules_is_operator(rules, &unknown));
 	assert_false(access_rules_is_operator(NULL, &unknown));
 	access_rules_free(rules);
@@ -355,7 +357,7 @@ TEST(other_methods_need_every_kind)
 	    {"'tools': ['*'], 'prompts': ['*']", false},
 	    {"'tools': ['*'], 'resources': ['*']", false},
 	};
-	const struct access_target method = {CATALOG_METHOD, "u", "x/y", "", NULL, 0};
+	const struct access_target method = {CATALOG_METHOD, "u", "x/y", "", NULL, 0, NULL};
 	char rule[256];
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -371,11 +373,11 @@ TEST(denials_are_explained)
 		struct access_target target;
 		const char *expected;
 	} cases[] = {
-	    {{CATALOG_TOOL, "v", "t", "", NULL, 0}, "rule 1 requires a scope"},
-	    {{CATALOG_TOOL, NULL, "t", NULL, NULL, 0}, "rule 2 does not cover \"@node\""},
-	    {{CATALOG_PROMPT, "u", "p", "", NULL, 0}, "rule 2 grants no prompts"},
-	    {{CATALOG_TOOL, "u", "rm", "u_", NULL, 0}, "without the upstream's prefix"},
-	    {{CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL, 0}, "needs the operator role"},
+	    {{CATALOG_TOOL, "v", "t", "", NULL, 0, NULL}, "rule 1 requires a scope"},
+	    {{CATALOG_TOOL, NULL, "t", NULL, NULL, 0, NULL}, "rule 2 does not cover \"@node\""},
+	    {{CATALOG_PROMPT, "u", "p", "", NULL, 0, NULL}, "rule 2 grants no prompts"},
+	    {{CATALOG_TOOL, "u", "rm", "u_", NULL, 0, NULL}, "without the upstream's prefix"},
+	    {{CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL, 0, NULL}, "needs the operator role"},
 	};
 	char error[ACCESS_ERROR_MAX];
 	struct access_rules *rules =
@@ -396,7 +398,7 @@ TEST(denials_are_explained)
 
 static bool token_is_allowed(const struct gateway *gateway)
 {
-	const struct access_target target = {CATALOG_TOOL, "u", "t", NULL, NULL, 0};
+	const struct access_target target = {CATALOG_TOOL, "u", "t", NULL, NULL, 0, NULL};
 	const struct caller caller = caller_of("token", NULL);
 	const bool allowed = access_allows(gateway, &caller, &target);
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
@@ -439,12 +441,13 @@ TEST(verdicts_are_remembered_for_one_question)
 	    load("", "{'user': 'alice', 'groups': [], 'scopes': ['read']}");
 	const struct caller caller = caller_of("user:alice", member);
 	const struct caller later = caller_of("user:alice", former_member);
-	const struct access_target asked = {CATALOG_TOOL, "u", "t", NULL, arguments, 7};
-	const struct access_target others[] = {{CATALOG_TOOL, "u", "t", NULL, arguments, 0},
-	                                       {CATALOG_TOOL, "u", "t", NULL, arguments, 8},
-	                                       {CATALOG_TOOL, "u", "x", NULL, arguments, 7},
-	                                       {CATALOG_TOOL, "x", "t", NULL, arguments, 7},
-	                                       {CATALOG_PROMPT, "u", "t", NULL, arguments, 7}};
+	const struct access_target asked = {CATALOG_TOOL, "u", "t", NULL, arguments, 7, NULL};
+	const struct access_target others[] = {
+	    {CATALOG_TOOL, "u", "t", NULL, arguments, 0, NULL},
+	    {CATALOG_TOOL, "u", "t", NULL, arguments, 8, NULL},
+	    {CATALOG_TOOL, "u", "x", NULL, arguments, 7, NULL},
+	    {CATALOG_TOOL, "x", "t", NULL, arguments, 7, NULL},
+	    {CATALOG_PROMPT, "u", "t", NULL, arguments, 7, NULL}};
 
 	assert_int_equal(access_open(&gateway), ST_OK);
 	assert_true(access_apply(&gateway, rules, "file", false));
