@@ -10,6 +10,7 @@
 #include "gateway/revision/store.h"
 #include "lib/base/json_text.h"
 #include "lib/control/server.h"
+#include "lib/os/lockfile.h"
 #include "node/config_check.h"
 #include "node/feature/problems.h"
 #include "node/feature/secrets/key_file.h"
@@ -97,6 +98,42 @@ static void report_too_old(json_t *list, const char *message)
 	config_problems_add(&problems, PROBLEM_ERROR, 0, message);
 }
 
+/* A stopped node has nothing in force. Beside a running one, the check must not pass unmade. */
+static enum config_problem_kind severity_of_unchecked(const struct node_config *config)
+{
+	pid_t pid;
+
+	return lockfile_holder(config->data_dir, &pid) == ST_NOT_FOUND ? PROBLEM_WARNING
+	                                                               : PROBLEM_ERROR;
+}
+
+/* Only the running node knows its servers' tools. Its alarm names the first ineffective rule. */
+static void check_rules_confine(json_t *list, const struct node_config *config)
+{
+	const struct config_problems problems = {
+	    .list = list,
+	    .setting = "mcp_rules_file",
+	    .suggestion = "such a rule does not grant the tool; correct it with `erlmcp-admin "
+	                  "apply`, whose --check-all lists every such rule"};
+	const struct control_request request = {config->data_dir, "cluster-status", NULL, 0,
+	                                        REQUEST_TIMEOUT_MS};
+	AUTO_CONTROL_RESULT result = {0};
+	json_auto_t *status = NULL;
+	const json_t *alarm;
+
+	if (control_call(&request, &result) == ST_OK)
+		status = json_parse(buf_view(&result.out));
+	if (status == NULL) {
+		config_problems_add(
+		    &(struct config_problems){.list = list, .suggestion = "try again"},
+		    PROBLEM_ERROR, 0, "cannot check the rules in force: the node sent no status");
+		return;
+	}
+	alarm = json_find(json_object_get(status, "alarms"), "word", "rule_ineffective");
+	if (alarm != NULL)
+		config_problems_add(&problems, PROBLEM_ERROR, 0, json_get_str(alarm, "text"));
+}
+
 static uint64_t check_revision(json_t *list, const struct node_config *config,
                                json_t *const files[REVISION_PARTS])
 {
@@ -113,7 +150,7 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 		report_too_old(list, "the cluster's state version is too old for this release");
 	if (cause != NULL) {
 		(void)snprintf(text, sizeof text, "cannot check the revision in force: %s", cause);
-		config_problems_add(&problems, PROBLEM_WARNING, 0, text);
+		config_problems_add(&problems, severity_of_unchecked(config), 0, text);
 	} else if (number > 0) {
 		(void)snprintf(text, sizeof text, "revision %" PRIu64, number);
 		if (servers_differ && !json_is_null(parts[REVISION_SERVERS]))
@@ -121,6 +158,8 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 		if (servers_differ || !json_equal(parts[REVISION_RULES], files[REVISION_RULES]))
 			check_rules(list, config, text, parts, false);
 	}
+	if (cause == NULL)
+		check_rules_confine(list, config);
 	json_decref(parts[REVISION_SERVERS]);
 	json_decref(parts[REVISION_RULES]);
 	return cause == NULL ? number : 0;

@@ -11,8 +11,9 @@ struct node_config;
 
 /* Add to the result of config_check() what `erlmcp-admin apply` would say about the rules file. If
  * online is true, also fetch the revision that the local node serves, and check it where it differs
- * from the files. Returns its number, or 0 if none was checked. A member whose revision cannot be
- * read gets a warning. Blocks. */
+ * from the files. A rule that the node has found ineffective is an error, and so is a revision that
+ * cannot be read, unless the node is stopped. Returns its number, or 0 if none was checked. Blocks.
+ */
 uint64_t revision_check_node(json_t *list, const struct node_config *config, bool online);
 
 /* Add the problems that the servers of the local node's revision have in this process's

@@ -11,6 +11,7 @@ from catalog import upstream
 from confined_servers import ConfinedServers, file_attacks, github_attacks, github_calls
 from diagnostics import alarms
 from gateway import REJECTED, Gateway
+from host import previous_release
 from lab import wait_until
 
 GUIDE = "guides/confining-servers.md"
@@ -128,7 +129,7 @@ def test_warning_has_a_value_that_escapes(lab, carol):
 
 
 def test_ineffective_rule(lab, carol):
-    """a rule on an argument that a tool lacks is rejected; once in force, it raises an alarm and blocks nothing"""
+    """a rule on an argument that a tool lacks is rejected; in force, it denies that tool, raises an alarm and blocks no change"""
     node = lab.nodes[0]
     flawed = rule(["read_*", "move_file"], path=BELOW_DOCS)
     narrowed = {**flawed, "users": ["carol"], "tools": ["read_*"]}
@@ -136,9 +137,9 @@ def test_ineffective_rule(lab, carol):
     problem = 'tool "read_multiple_files" of files is not confined: it has no argument "path"'
     assert problem in lab.apply([narrowed], code=REJECTED)
     assert problem in lab.apply([flawed], "--force")
-    assert lab.escapes(
-        carol, "read_multiple_files", {"path": "/srv/docs/a", "paths": ["/srv/prod/a"]}
-    )
+    attack = {"path": "/srv/docs/a", "paths": ["/srv/prod/a"]}
+    assert not lab.escapes(carol, "read_multiple_files", attack)
+    assert "a manual" in lab.call(carol, "read_text_file", {"path": "/srv/docs/a"})
     wait_for_alarm(node, True)
     assert problem in lab.apply(
         [{"users": ["erin"], "upstreams": ["github"]}, flawed], "--check-all"
@@ -226,3 +227,46 @@ def test_alarm_follows_the_catalog(tmp_path):
         wait_for_alarm(node, True)
         apply_server(server("path"))
         wait_for_alarm(node, False)
+
+
+def test_new_tool_is_not_granted(tmp_path):
+    """a rule does not grant a server's new tool that it cannot confine, as validate says before the upgrade"""
+
+    def apply(**arguments):
+        tools = [
+            {"name": name, "inputSchema": {"type": "object", "properties": {argument: {}}}}
+            for name, argument in arguments.items()
+        ]
+        path = tmp_path / "servers.json"
+        entry = upstream("files", tools, {"state": "shared"})
+        path.write_text(json.dumps({"mcpServers": {"files": entry}}))
+        node.admin("apply", "--servers", str(path), "--rules", str(rules))
+
+    def call(user, tool):
+        arguments = {"path": "/srv/docs/a", "paths": ["/srv/prod/a"]}
+        return user.request("tools/call", name=f"files_{tool}", arguments=arguments)["result"]
+
+    rules = tmp_path / "rules.json"
+    for_dan = {**rule(["read_many"], paths={"const": ["/srv/prod/a"]}), "users": ["dan"]}
+    rules.write_text(json.dumps({"rules": [rule(["read_*"], path=BELOW_DOCS), for_dan]}))
+    with Gateway(files=upstream("files", [], {"state": "shared"})) as lab:
+        lab.settings.update(team.SETTINGS)
+        node = lab.nodes[0]
+        node.release = previous_release()
+        lab.serve("files")
+        apply(read_file="path")
+        assert node.run("erlmcp", "validate", "--online").returncode == 0
+        apply(read_file="path", read_many="paths")
+        wait_for_alarm(node, True)
+        done = node.run("erlmcp", "validate", "--online")
+        assert done.returncode == 78
+        assert 'rule 1: tool "read_many" of files is not confined' in done.stdout
+
+        node.stop()
+        node.release = "erlmcp"
+        lab.serve("files")
+        carol, dan = (team.User(node, name) for name in ("carol", "dan"))
+        assert not call(carol, "read_file").get("isError")
+        assert "until an operator corrects it" in str(call(carol, "read_many"))
+        assert not call(dan, "read_many").get("isError")
+        assert "is ineffective" in node.admin("can-i", "carol", "files_read_many", code=1).text

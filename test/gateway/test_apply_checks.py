@@ -228,13 +228,11 @@ def test_validate_revision(release):
         assert "/var/lib" in str(messages) and "matches nothing" in messages[-1], problems
         assert release == "previous" or all(message in applied for message in messages), applied
         assert "/var/lib" not in node.run("erlmcp", "validate").stdout
-        assert (
-            "key is not in"
-            in node.run("erlmcp", "validate", "--online", "--secrets-key-file", "/missing").stdout
-        )
+        unchecked = node.run("erlmcp", "validate", "--online", "--secrets-key-file", "/missing")
+        assert "error: cannot check the revision in force: its key is not in" in unchecked.stdout
         node.stop()
         assert (
-            "cannot check the revision in force"
+            "warning: cannot check the revision in force"
             in node.run("erlmcp", "validate", "--online").stdout
         )
 

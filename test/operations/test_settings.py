@@ -9,10 +9,16 @@ import subprocess
 
 import pytest
 from host import previous_release
-from lab import COOKIE, Lab, wait_until
+from lab import COOKIE, TOP, Lab, wait_until
 
 KEYS = {"ERLMCP_MCP_API_KEYS": "true"}
 DIFFERENT = "settings differ from the running node's: "
+KILLS_CHILDREN = """#include <pthread.h>
+#include <signal.h>
+#include <stdlib.h>
+static void die(void) { raise(SIGKILL); }
+__attribute__((constructor)) static void hook(void) { pthread_atfork(NULL, NULL, die); }
+"""
 
 
 class Host:
@@ -122,6 +128,52 @@ def test_other_encoding(host):
     refusal = "erlmcp.env: not UTF-8 text; save it as UTF-8\n"
     assert host.run("erlmcp --dir node validate", 78).stderr.endswith(refusal)
     assert host.run("erlmcp validate", 78, ERLMCP_ROOT=str(host.top)).stderr.endswith(refusal)
+
+
+def test_misspelled_setting(host):
+    """no node starts with a misspelled setting, which might have restricted access"""
+    with host.started():
+        pid = host.run("erlmcp --dir node pid").stdout
+        host.write(ERLMCP_MCP_RULE_FILE="rules.json")
+        host.run("erlmcp --dir node restart", 78)
+        assert host.run("erlmcp --dir node pid").stdout == pid
+        host.run("erlmcp --dir node stop")
+        for command in "validate", "start", "foreground":
+            done = host.run(f"erlmcp --dir node {command}", 78)
+            assert "did you mean ERLMCP_MCP_RULES_FILE?" in done.stdout + done.stderr
+
+
+def test_our_own_variables_are_known(host):
+    """a shell that has any variable of the manual, the scripts or the deployments can start a node"""
+    names = set()
+    for part in "doc", "scripts", "deploy", "tools", "examples", "README.md", "compose.yaml":
+        top = pathlib.Path(TOP, part)
+        for path in top, *top.rglob("*"):
+            if path.is_file() and not {"internals", "node_modules", "__pycache__"} & {*path.parts}:
+                names.update(re.findall(rb"\bERLMCP_[A-Z0-9_]*[A-Z0-9]\b", path.read_bytes()))
+    settings = host.run("erlmcp config --help --markdown").stdout
+    others = {name.decode() for name in names} - set(re.findall(r"`(ERLMCP_\w+)`", settings))
+    others -= {"ERLMCP_DIR", "ERLMCP_ROOT", "ERLMCP_SYS_CONFIG", "ERLMCP_VM_ARGS"}
+    assert "ERLMCP_KEY" in others
+    output = host.run("erlmcp --dir node validate", None, **dict.fromkeys(others, "1")).stdout
+    assert re.findall(r"unknown environment variable (\w+)", output) == ["ERLMCP_MCP_RULE_FILE"]
+
+
+def test_restart_needs_a_finished_check(host):
+    """restart leaves the node running if the process that checks the configuration dies"""
+    rules = host.top / "node/rules.json"
+    rules.write_text('{"rules": []}')
+    host.write(ERLMCP_MCP_RULES_FILE="rules.json")
+    source = host.top / "die.c"
+    source.write_text(KILLS_CHILDREN)
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", host.top / "die.so", source], check=True)
+    preload = {"LD_PRELOAD": f"{host.top}/die.so", "ASAN_OPTIONS": "verify_asan_link_order=0"}
+    with host.started():
+        pid = host.run("erlmcp --dir node pid").stdout
+        rules.write_text('{"rules": [')
+        assert "keeps running" in host.run("erlmcp --dir node restart", 78).stderr
+        assert "did not finish" in host.run("erlmcp --dir node restart", 1, **preload).stderr
+        assert host.run("erlmcp --dir node pid").stdout == pid
 
 
 def test_hints_keep_the_directory(host):

@@ -334,8 +334,10 @@ static void warn_about_local_files(struct cli *c)
 	struct fork_task task;
 
 	(void)fflush(stdout);
-	(void)fork_task_run(&task, write_first_config_error, &c->config, CONFIG_CHECK_TIMEOUT_MS);
-	if (task.out.len > 0 && buf_text(&task.out) != NULL)
+	if (!fork_task_run(&task, write_first_config_error, &c->config, CONFIG_CHECK_TIMEOUT_MS))
+		(void)printf("warning: the check of this node's configuration did not finish; run "
+		             "`erlmcp validate`\n");
+	else if (task.out.len > 0 && buf_text(&task.out) != NULL)
 		(void)printf(
 		    "warning: this node would not restart, or not serve as it does now, until "
 		    "the errors from `erlmcp validate` are fixed: %s\n",

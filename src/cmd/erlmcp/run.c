@@ -552,7 +552,16 @@ static int refuse_to_drop_settings(struct cli *c)
 
 static int stop_if_restartable(struct cli *c, bool now)
 {
-	if (!validate_allows_restart(c) || !prepare_log_dir(c->config.values.log_dir)) {
+	const int code = validate_for_restart(c);
+
+	if (code == CLI_FAILED) {
+		(void)fprintf(stderr,
+		              "erlmcp: cannot restart: the configuration is unchecked, so node %s "
+		              "keeps running. Try again, or use `erlmcp stop` and `erlmcp start`\n",
+		              c->config.values.node_name);
+		return code;
+	}
+	if (code != CLI_OK || !prepare_log_dir(c->config.values.log_dir)) {
 		(void)fprintf(
 		    stderr,
 		    "erlmcp: cannot restart: the configuration is invalid, so node %s keeps "

@@ -120,6 +120,8 @@ static void write_restart_errors(void *config, int fd)
 	json_t *problem;
 	size_t i;
 
+	if (problems == NULL)
+		buf_printf(&text, "error: cannot check the configuration\n");
 	json_array_foreach (problems, i, problem) {
 		if (prevents_restart(problem))
 			(void)json_array_append(errors, problem);
@@ -128,23 +130,24 @@ static void write_restart_errors(void *config, int fd)
 	(void)dprintf(fd, "%s", buf_text(&text));
 }
 
-/* Returns true if the check has finished and found a problem. */
-static bool print_check(struct cli *c, void (*check)(void *arg, int fd))
+/* Returns CLI_OK, CLI_CONFIG if the check has found a problem, or CLI_FAILED if it did not finish.
+ */
+static int print_check(struct cli *c, void (*check)(void *arg, int fd))
 {
 	struct fork_task task;
-	bool finished;
-	bool found;
+	int code = CLI_OK;
 
 	(void)fflush(stdout);
-	finished = fork_task_run(&task, check, &c->config, CHECK_TIMEOUT_MS);
-	found = finished && task.out.len > 0;
-	if (!finished)
-		(void)fprintf(stderr, "erlmcp: warning: the check of the configuration did not "
-		                      "finish; run `erlmcp validate`\n");
-	if (found)
+	if (!fork_task_run(&task, check, &c->config, CHECK_TIMEOUT_MS)) {
+		(void)fprintf(stderr, "erlmcp: the check of the configuration did not finish; run "
+		                      "`erlmcp validate`\n");
+		code = CLI_FAILED;
+	} else if (task.out.len > 0) {
 		(void)fwrite(task.out.base, 1, task.out.len, stderr);
+		code = CLI_CONFIG;
+	}
 	fork_task_close(&task);
-	return found;
+	return code;
 }
 
 void validate_print_problems(struct cli *c)
@@ -157,9 +160,9 @@ void validate_print_revision_problems(struct cli *c)
 	(void)print_check(c, write_revision_problems);
 }
 
-bool validate_allows_restart(struct cli *c)
+int validate_for_restart(struct cli *c)
 {
-	return !print_check(c, write_restart_errors);
+	return print_check(c, write_restart_errors);
 }
 
 void validate_warn_if_root(void)

@@ -2,8 +2,6 @@
 #ifndef CMD_ERLMCP_VALIDATE_H
 #define CMD_ERLMCP_VALIDATE_H
 
-#include <stdbool.h>
-
 struct cli;
 
 /* Run `erlmcp validate [--json]`: check the configuration without a node and print its problems.
@@ -14,10 +12,10 @@ int run_validate(struct cli *c, int argc, char **argv);
  * those that cli_print_diagnostics() prints. Gives up after a few seconds if a file hangs. */
 void validate_print_problems(struct cli *c);
 
-/* Return false, after printing them to stderr, if the loaded c->config has errors that could
- * leave a restarted node down or serving nothing. If a file hangs, it warns and returns true after
- * a few seconds. */
-bool validate_allows_restart(struct cli *c);
+/* Check the loaded c->config for errors that could leave a restarted node down or serving nothing,
+ * and print them to stderr. Returns CLI_OK, CLI_CONFIG if there are any, or CLI_FAILED if the check
+ * dies or takes more than a few seconds. */
+int validate_for_restart(struct cli *c);
 
 /* Print to stderr the advice against running servers as root, if the caller is root. */
 void validate_warn_if_root(void);

@@ -97,14 +97,31 @@ void fork_task_close(struct fork_task *task)
 	buf_close(&task->out);
 }
 
+struct marked_work {
+	void (*work)(void *arg, int fd);
+	void *arg;
+};
+
+/* The pipe also closes if the child is killed, so only a final NUL shows that work() returned. */
+static void work_and_mark_end(void *arg, int fd)
+{
+	const struct marked_work *marked = arg;
+
+	marked->work(marked->arg, fd);
+	(void)!write(fd, "", 1);
+}
+
 bool fork_task_run(struct fork_task *task, void (*work)(void *arg, int fd), void *arg,
                    int64_t timeout_ms)
 {
 	const int64_t deadline_ms = clock_ms(CLOCK_MONOTONIC) + timeout_ms;
 
-	if (!fork_task_start(task, work, arg))
+	if (!fork_task_start(task, work_and_mark_end, &(struct marked_work){work, arg}))
 		return false;
 	for (int64_t now_ms; task->fd >= 0 && (now_ms = clock_ms(CLOCK_MONOTONIC)) < deadline_ms;)
 		fork_task_wait(task, 1, (int)(deadline_ms - now_ms));
-	return task->fd < 0;
+	if (task->out.len == 0 || task->out.base[task->out.len - 1] != '\0')
+		return false;
+	task->out.len--;
+	return true;
 }

@@ -31,8 +31,9 @@ void fork_task_wait(struct fork_task *tasks, size_t n, int timeout_ms);
  * Does not block. */
 void fork_task_close(struct fork_task *task);
 
-/* Run work in a child process and return true if it finishes within timeout_ms. Its output is then
- * in task->out. The caller must call fork_task_close() in either case. */
+/* Run work, whose output must have no NUL, in a child process. Returns true if it has returned
+ * within timeout_ms, and false if it is still running or has died. Its output is in task->out. The
+ * caller must call fork_task_close() in either case. */
 bool fork_task_run(struct fork_task *task, void (*work)(void *arg, int fd), void *arg,
                    int64_t timeout_ms);
 

@@ -3,7 +3,7 @@
 
 Returns the `paths` that differ, the names of the `settings` that differ, and `restart` as given.
 It changes nothing: `erlmcp validate`, from `package` if there is a new one, sees a copy of
-/etc/erlmcp in a private mount namespace.
+/etc/erlmcp in a private mount namespace. A new package also checks the servers and rules in force.
 """
 
 import json
@@ -16,9 +16,13 @@ from ansible.module_utils.basic import AnsibleModule
 
 # Arguments: the copy of /etc/erlmcp, and the command.
 WITH_COPY = 'mount --bind "$1" /etc/erlmcp && shift && exec runuser -u erlmcp -- "$@"'
-# Arguments: the program. erlmcp.env is in a syntax that the shell shares with systemd.
-# The program may be that of 0.7.0, which does not read the file itself.
-VALIDATE = f'set -a; ERLMCP_DATA_DIR=/var/lib/erlmcp; . {host.SETTINGS}; exec "$0" validate --json'
+# Arguments: the program and its options. erlmcp.env is in a syntax that the shell shares with systemd.
+VALIDATE = (
+    f'set -a; ERLMCP_DATA_DIR=/var/lib/erlmcp; . {host.SETTINGS}; exec "$0" validate --json "$@"'
+)
+IN_FORCE_ADVICE = (
+    "To correct the servers or rules in force, first run the playbook with the installed package."
+)
 
 
 def differs(file):
@@ -70,8 +74,11 @@ def validate(module, directory):
     os.chmod(directory, 0o755)
     program, copy = stage_program(module, directory), f"{directory}/settings"
     stage_files(module, copy)
+    # The installed release already runs what is in force, and this run may be about to correct that.
+    is_upgrade = bool(module.params["package"])
+    check = ["sh", "-c", VALIDATE, program, *(["--online"] if is_upgrade else [])]
     _, output, errors = module.run_command(
-        ["unshare", "--mount", "sh", "-c", WITH_COPY, "sh", copy, "sh", "-c", VALIDATE, program],
+        ["unshare", "--mount", "sh", "-c", WITH_COPY, "sh", copy, *check],
         path_prefix="/usr/sbin",
         cwd="/",
         expand_user_and_vars=False,
@@ -88,6 +95,8 @@ def validate(module, directory):
             fatal.append(describe(problem))
         else:
             module.warn(describe(problem))
+    if fatal and is_upgrade:
+        fatal.append(IN_FORCE_ADVICE)
     if fatal:
         module.fail_json(msg="The new configuration is invalid:\n" + "\n".join(fatal))
 
