@@ -40,9 +40,6 @@ trap remove_temporary_files EXIT
 remove_temporary_files
 
 result=$("$admin" backup "$written" 2>&1) || fail "$result"
-case $result in
-*"no majority confirmed"*) fail "this node has no quorum, so its state may be out of date; see erlmcp-admin status" ;;
-esac
 mv "$written" "$incomplete"
 summary=$("$admin" backup verify "$incomplete" 2>&1) || fail "$summary"
 cluster=$(echo "$summary" | sed -n 's/^cluster  *//p')

@@ -228,6 +228,7 @@ def test_key_rotation_and_restore():
         )
         node.start()
         lab.wait_serving()
+        node.admin("key", "reinstate")
         assert client.statuses() == {401} and client.statuses(key) == {200}
         assert error_of(client.try_refresh()) == (400, "invalid_grant")
         assert browser.open("/account", follow=False).location

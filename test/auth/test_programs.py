@@ -122,6 +122,24 @@ def test_program_is_never_a_person(lab):
     )
 
 
+def test_removal_grants_nothing():
+    """a removed person's JWT stays rejected if its issuer differs from that of sign-in by a slash"""
+    with Cluster(1) as lab:
+        issuer = lab.provider.issuer + "/"
+        lab.settings.update(
+            settings_for_programs(lab),
+            ERLMCP_OAUTH_ISSUER=issuer,
+            ERLMCP_OAUTH_JWKS_URI=issuer + "jwks",
+            ERLMCP_OIDC_USER_CLAIM="preferred_username",
+        )
+        lab.serve().person("alice")
+        assert lab.as_program(iss=issuer).post("tools/list").status == 200
+        disguised = lab.as_program(iss=issuer, sub="id-of-alice")
+        assert "of a person" in refusal(disguised)
+        lab.nodes[0].admin("user", "remove", "alice")
+        assert disguised.post("tools/list").status == 403
+
+
 def test_program_inherits_nothing():
     """a program with the name of a former key holder gets none of their stored credentials"""
     server = {"command": "python3", "args": [server_path("env_server.py")], "state": "user"}

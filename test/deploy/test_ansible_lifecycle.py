@@ -60,6 +60,7 @@ class Lifecycle(BusyDeployment):
             "sudo -u erlmcp erlmcp-admin restore /var/tmp/erlmcp.backup && sudo systemctl start erlmcp",
         )
         self.play()
+        self.hosts.ssh(2, "erlmcp-admin key reinstate")
         with self.under_load():  # with the keys from before the loss
             self.cluster_id = self.check_one_cluster()
 

@@ -357,6 +357,7 @@ def follow_backups(site):
         edits=[("20261231T070124Z-bc61f4fea181df9d.backup", "/var/backups/monday.backup")],
     )
     wait_until(lambda: site.status(1).get("serving"), STEP_MAX_S, "the restored node serves")
+    site.on(1, "sudo erlmcp-admin key reinstate")
     for number in 2, 3:
         site.on(number, "sudo systemctl start erlmcp")
         join = f"erlmcp-admin cluster join erlmcp@node{number} && echo joined"

@@ -201,6 +201,7 @@ class Team(InitDeployment):
             "for host in node2 node3 node4; do ssh $host sudo systemctl start erlmcp haproxy; done"
         )
         wait_until(lambda: self.status(2).get("serving"), STEP_MAX_S, "the restored node serves")
+        self.hosts.ssh(2, "erlmcp-admin key reinstate")
         self.shell(update_rules)
         self.wait_healthy()
 

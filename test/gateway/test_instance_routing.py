@@ -150,7 +150,7 @@ def frozen_gateway(**settings):
 
 
 def test_operations_with_frozen_disk():
-    """evaluation, backup and configuration reload work while a frozen disk blocks all storage threads"""
+    """evaluation and reload work while a frozen disk blocks all storage threads, and no stale backup is written"""
     with frozen_gateway(UV_THREADPOOL_SIZE="1") as lab:
         lab.wait_listed("good")
         frozen = lab.follower()
@@ -162,8 +162,7 @@ def test_operations_with_frozen_disk():
         )
         assert frozen.eval("1 + 1.") == "2"
         backup = os.path.join(lab.directory, "backup")
-        created = frozen.run("erlmcp-admin", "backup", backup)
-        assert frozen.run("erlmcp-admin", "backup", "verify", backup).returncode == 0, created
+        assert "no backup was written" in frozen.admin("backup", backup, code=1).output
         with open(lab.settings["ERLMCP_MCP_SERVERS_FILE"], "w", encoding="utf-8") as file:
             file.write("{")
         wait_until(

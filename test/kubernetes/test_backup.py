@@ -186,7 +186,7 @@ class Deployment(Release):
 
     def restore(self):
         output = self.follow("Restoring a backup")
-        assert "can revive revoked API keys" in output and "cluster join" not in output, output
+        assert "suspends: all API keys" in output and "cluster join" not in output, output
         return self.cluster_id()
 
 

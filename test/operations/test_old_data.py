@@ -123,6 +123,7 @@ def test_log_that_began_at_version_1(tmp_path):
         first.admin("restore", str(backup))
         first.start()
         wait_ready(first)
+        first.admin("key", "reinstate")
         check(first)
 
 
@@ -179,6 +180,7 @@ def test_old_data_is_refused(tmp_path, version, snapshot):
         node.admin("restore", new_backup)
         start(node, "erlmcp")
         wait_ready(node)
+        node.admin("key", "reinstate")
         assert status_of(node, key) == 200
 
 

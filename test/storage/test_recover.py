@@ -56,18 +56,12 @@ def wait_all_writes_stored(node):
 
 def confirmed_backup(node, file):
     """Create a backup confirmed by a quorum and return the command's output."""
-    output = [node.admin("backup", file).output]
 
-    def confirmed():
-        if "no majority confirmed" not in output[0]:
-            return True
-        os.remove(file)  # a busy machine can briefly leave the cluster without a leader
-        node.eval_with_retries("erlmcp_session:count().")
-        output[0] = node.admin("backup", file).output
-        return False
+    def attempt():  # a busy machine can briefly leave the cluster without a leader
+        done = node.admin("backup", file, code=None)
+        return done.returncode == 0 and done.output
 
-    wait_until(confirmed, 90, f"a majority confirms the backup of {node}")
-    return output[0]
+    return wait_until(attempt, 90, f"a majority confirms the backup of {node}")
 
 
 def check_recovering(node, voters=1):
@@ -115,10 +109,7 @@ def test_backup_and_restore(cluster):
     fill(cluster.nodes[1], 300)
     file = os.path.join(cluster.directory, "backup")
     output = confirmed_backup(cluster.nodes[2], file)
-    assert (
-        re.search(r"301 sessions and call journals at index \d+", output)
-        and "WARNING" not in output
-    ), output
+    assert re.search(r"301 sessions and call journals at index \d+", output), output
     assert "will not be overwritten" in expect_rejection(
         cluster.nodes[2], "already exists", "backup", file
     )
@@ -138,7 +129,7 @@ def test_backup_and_restore(cluster):
     assert "Nothing was changed" in first.admin("restore", file, "--dry-run").output
     assert not os.path.exists(os.path.join(first.data, "identity"))
     output = first.admin("restore", file).output
-    assert "can revive revoked API keys" in output, output
+    assert "can bring back withdrawn permissions" in output, output
     assert "it will serve alone" in output and "ERLMCP_QUORUM_SIZE is ignored" in output, output
     first.start()
     cluster.wait_serving(first)
@@ -151,7 +142,7 @@ def test_backup_and_restore(cluster):
 
 @pytest.mark.default_timeouts
 def test_fetch_and_salvage(cluster):
-    """a fetched backup is complete and needs a quorum; a salvaged one has the writes that a restarted survivor has not applied"""
+    """a backup is complete and needs a quorum; a salvaged one has the writes that a restarted survivor has not applied"""
     survivor, *others = cluster.nodes
     cluster.wait_serving()
     session = survivor.eval_with_retries("{ok, Id} = erlmcp_session:create(x), Id.").strip()
@@ -188,7 +179,8 @@ def test_fetch_and_salvage(cluster):
         others[0], "did not send a backup", "backup", "fetch", file + "2", survivor.name
     )
     assert not [name for name in os.listdir(cluster.directory) if name.startswith("fetched2")]
-    assert f": {expected}" not in survivor.admin("backup", file + "3").output
+    assert "backup salvage" in expect_rejection(survivor, "no majority", "backup", file + "3")
+    assert not os.path.exists(file + "3")
     salvaged = survivor.admin("backup", "salvage", file + "4").output
     assert expected in salvaged and 2 <= int(
         re.search(r"up to index \d+ in term (\d+)", salvaged)[1]
@@ -692,5 +684,5 @@ def test_scheduled_backup_needs_quorum(cluster, tmp_path):
     for other in others:
         other.stop(timeout=60)
     done = back_up()
-    assert done.returncode == 1 and "has no quorum" in done.stderr, done
+    assert done.returncode == 1 and "no majority confirmed" in done.stderr, done
     assert saved() == before and len(before[0]) == 1

@@ -165,6 +165,9 @@ def test_backup(name):
         lab.admin("backup", "verify", backup)
         lab.admin("restore", backup)
         lab.start()
+        for key in lab.contents["keys"]:
+            assert team.User(lab.member, "holder", key).send_hello().status == 401
+        lab.admin("key", "reinstate")
         lab.check_reports("key list", "history")
         lab.check_revision()
         lab.check_keys()

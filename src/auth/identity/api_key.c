@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <openssl/crypto.h>
@@ -89,6 +90,56 @@ json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HAS
 		identity = user_identity_encode(&decoded);
 	}
 	return identity;
+}
+
+static const char active_digits[] = "0123456789abcdef";
+static const char suspended_digits[] = "ghijklmnopqrstuv";
+
+/* Returns false unless hash is complete and has only the digits in `from`. */
+static bool translate_hash(const char *hash, const char *from, const char *to,
+                           char ret[API_KEY_HASH_SIZE])
+{
+	if (strlen(hash) != API_KEY_HASH_SIZE - 1 || hash[strspn(hash, from)] != '\0')
+		return false;
+	for (size_t i = 0; i < API_KEY_HASH_SIZE - 1; i++)
+		ret[i] = to[strchr(from, hash[i]) - from];
+	ret[API_KEY_HASH_SIZE - 1] = '\0';
+	return true;
+}
+
+bool api_key_is_suspended(const char *hash)
+{
+	return hash != NULL && strspn(hash, suspended_digits) == API_KEY_HASH_SIZE - 1;
+}
+
+enum status api_key_record_set_suspended(struct bytes_view record, bool suspended, struct buf *ret)
+{
+	json_auto_t *parsed = json_parse(record);
+	const char *hash = json_get_str(parsed, "sha256");
+	const char *from = suspended ? active_digits : suspended_digits;
+	const char *to = suspended ? suspended_digits : active_digits;
+	char translated[API_KEY_HASH_SIZE];
+	char *text;
+
+	if (strspn(hash, to) == API_KEY_HASH_SIZE - 1)
+		return ST_EXISTS;
+	if (!translate_hash(hash, from, to, translated))
+		return ST_INVALID;
+	(void)json_object_set_new(parsed, "sha256", json_string(translated));
+	text = json_dumps(parsed, JSON_COMPACT);
+	if (text == NULL)
+		return ST_NOMEM;
+	buf_bytes(ret, text, strlen(text));
+	free(text);
+	return buf_status(ret);
+}
+
+bool api_key_matches_suspended(const char *text, size_t len, const char hash[API_KEY_HASH_SIZE])
+{
+	char active[API_KEY_HASH_SIZE];
+
+	return translate_hash(hash, suspended_digits, active_digits, active) &&
+	       api_key_matches(text, len, active);
 }
 
 int64_t api_key_warning_ms(struct validity period)

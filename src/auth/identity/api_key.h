@@ -3,7 +3,11 @@
  * A key has the form erlmcp_ID_SECRET, in lowercase hexadecimal. The prefix lets secret scanners
  * recognize it, and the ID is public. The secret has 256 random bits, so a plain SHA-256 hash of
  * the key cannot be reversed by guessing. A record is a JSON object with the members of an identity
- * (auth/identity/user.h), "created_ms", and that hash as "sha256". */
+ * (auth/identity/user.h), "created_ms", and that hash as "sha256".
+ *
+ * The hash of a suspended key is written with the letters g to v in place of the hexadecimal
+ * digits. The record keeps its form and size, but code that knows nothing of suspension, including
+ * that of an earlier release, matches no key to it. */
 #ifndef AUTH_IDENTITY_API_KEY_H
 #define AUTH_IDENTITY_API_KEY_H
 
@@ -12,6 +16,12 @@
 #include "lib/base/validity.h"
 
 #define API_KEY_PREFIX "erlmcp_"
+
+/* Why a suspended key is rejected, for its holder. */
+#define API_KEY_SUSPENDED_REASON                                                           \
+	"the API key is suspended, because the cluster was restored or recovered: ask an " \
+	"operator "                                                                        \
+	"to reinstate it"
 
 /* The longest warning before a key expires. */
 #define API_KEY_NOTICE_MS (14 * 86400000LL)
@@ -39,6 +49,17 @@ json_t *api_key_record_new(const char *key, const struct user_identity *identity
 /* Parse a stored record into the identity that it grants, as a new reference, and the key's hash.
  * Returns NULL if the record is malformed. */
 json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HASH_SIZE]);
+
+/* Append to ret a stored record as it is while the key is, or is not, suspended. Returns ST_OK,
+ * ST_EXISTS if it is so already, ST_INVALID if it is malformed, or the error of ret. */
+CHECKED enum status api_key_record_set_suspended(struct bytes_view record, bool suspended,
+                                                 struct buf *ret);
+
+/* Return whether the hash from a record, which may be NULL, is that of a suspended key. */
+bool api_key_is_suspended(const char *hash);
+
+/* Like api_key_matches(), for the hash of a suspended key. */
+bool api_key_matches_suspended(const char *text, size_t len, const char hash[API_KEY_HASH_SIZE]);
 
 /* Return the Unix time in milliseconds from which a key should have been replaced. period.end_ms is
  * 0 if it never expires. Returns INT64_MAX for such a key, and for one that lives no longer than

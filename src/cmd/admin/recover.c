@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "auth/authorization_server/login.h"
+#include "auth/identity/api_key.h"
 #include "auth/identity/tables.h"
 #include "auth/upstream_oauth/grant.h"
 #include "erlang/net/blocking_client.h"
@@ -139,6 +140,74 @@ static int lock_data_dir(const struct cli *c, const char *data_dir)
 	return -1;
 }
 
+/* --- Credentials that may have been revoked in lost writes ---------------------------- */
+
+/* These functions change a store that is only in memory, and return false after printing an error.
+ */
+
+static bool discard_table(const struct cli *c, struct store *s, const struct table *table,
+                          uint64_t index, size_t *ret_rows)
+{
+	const enum status st = table_discard(s, table, index, ret_rows);
+
+	if (st != ST_OK)
+		(void)fprintf(stderr, "%s: cannot discard the table %s: %s\n", c->program,
+		              table->name, status_text(st));
+	return st == ST_OK;
+}
+
+/* A malformed record matches no key as it is. */
+static enum status suspend_record(struct bytes_view record, struct buf *ret)
+{
+	const enum status st = api_key_record_set_suspended(record, true, ret);
+
+	return st == ST_INVALID ? ST_EXISTS : st;
+}
+
+static bool suspend_keys(const struct cli *c, struct store *s, uint64_t index, size_t *ret_keys)
+{
+	const enum status st = table_rewrite(s, &api_keys_table, index, suspend_record, ret_keys);
+
+	if (st != ST_OK) {
+		(void)fprintf(stderr, "%s: cannot suspend the API keys: %s\n", c->program,
+		              status_text(st));
+		return false;
+	}
+	if (*ret_keys > 0)
+		(void)printf(
+		    "suspends: all API keys (%zu), because some may have been revoked since.\n"
+		    "          Once the node serves, make them work again with\n"
+		    "          `erlmcp-admin key reinstate`\n"
+		    "          and add --except ID,USER,... to leave out those that were.\n\n",
+		    *ret_keys);
+	return true;
+}
+
+/* A store at an earlier state version can be opened by a release that accepts the logins and
+ * browser sessions of a suspended key. */
+static bool suspend_recovered_keys(const struct cli *c, struct store *s, uint64_t index)
+{
+	size_t keys = 0;
+	size_t logins = 0;
+	size_t sessions = 0;
+
+	if (!suspend_keys(c, s, index, &keys))
+		return false;
+	if (keys == 0 || store_version(s) >= STATE_VERSION_0_11)
+		return true;
+	if (!discard_table(c, s, &logins_table, index, &logins) ||
+	    !discard_table(c, s, &browser_sessions_table, index, &sessions))
+		return false;
+	if (logins + sessions > 0)
+		(void)printf(
+		    "discards: logins of MCP clients (%zu) and users' browser sessions (%zu), "
+		    "which\n"
+		    "          cannot be suspended at state version %u. Their users must sign in "
+		    "again.\n\n",
+		    logins, sessions, store_version(s));
+	return true;
+}
+
 /* --- cluster recover ----------------------------------------------------------------- */
 
 /* Ping the other members over Erlang distribution, the same path that they use to reach each
@@ -222,11 +291,11 @@ static void show_log(const struct recovery_info *r, const struct store *s)
 
 static void warn_about_revocations(const char *when)
 {
-	(void)printf("warning:  this can revive revoked API keys and withdrawn permissions, and\n"
-	             "          unblock users: changes made %s are lost.\n"
-	             "          Before admitting clients, review `erlmcp-admin key list`,\n"
-	             "          `erlmcp-admin user list` and `erlmcp-admin show`.\n\n",
-	             when);
+	(void)printf(
+	    "warning:  this can bring back withdrawn permissions, and unblock users:\n"
+	    "          changes made %s are lost. Before admitting\n"
+	    "          clients, review `erlmcp-admin user list` and `erlmcp-admin show`.\n\n",
+	    when);
 }
 
 static void show_consequences(const struct recovery_info *r)
@@ -286,7 +355,8 @@ static int finish_interrupted(const struct cli *c, bool confirmed)
 		return -1; /* the interrupted operation only moved the data aside */
 	(void)printf("completed the interrupted operation: this node now forms cluster %016" PRIx64
 	             ".\n"
-	             "Start it, then add other nodes with `cluster join NODE`.\n",
+	             "Start it, then add other nodes with `cluster join NODE`. Any API keys are\n"
+	             "suspended until you run `erlmcp-admin key reinstate`.\n",
 	             id.cluster_id);
 	if (old_log_dir[0] != '\0')
 		(void)printf("The old log is kept in %s/%s.\n", data_dir, old_log_dir);
@@ -310,11 +380,14 @@ static void note_change(const struct cli *c, const char *action, const struct re
 static int bootstrap_recovered(const struct cli *c, const struct recovery_info *r, struct store *s)
 {
 	const char *data_dir = c->config.values.data_dir;
+	/* Suspending the keys has used the index after the log's. */
+	const uint64_t index =
+	    (store_index(s) > r->log.last_index ? store_index(s) : r->log.last_index) + 1;
 	const struct recovery_plan plan = {
 	    .name = r->name,
 	    .promise_max_ms = r->identity.promise_max_ms,
 	    .term = r->log.term + 1,
-	    .index = r->log.last_index + 1,
+	    .index = index,
 	    .parent_id = r->identity.cluster_id,
 	    .parent_index = r->log.last_index,
 	};
@@ -355,6 +428,8 @@ static int run_recovery(const struct cli *c, struct store *s, bool confirmed)
 	if (rejection != NULL)
 		return report_failure(c, rejection);
 	show_consequences(&r);
+	if (!suspend_recovered_keys(c, s, r.log.last_index + 1))
+		return CLI_FAILED;
 	if (confirmed)
 		return bootstrap_recovered(c, &r, s);
 	(void)printf(
@@ -528,7 +603,7 @@ static bool fetch_backup(const struct cli *c, const char *node, int fd)
 }
 
 /* Write a backup of all entries in the local Raft log to fd. A node that restarts without a quorum
- * applies only some of them, so its own backup can lack many acknowledged writes. The node may be
+ * applies only some of them, so its own state can lack many acknowledged writes. The node may be
  * running, because only a copy of the log is loaded. Returns false after printing an error. */
 static bool salvage_backup(const struct cli *c, int fd)
 {
@@ -674,13 +749,8 @@ static bool discard_sign_ins(const struct cli *c, struct store *s)
 	size_t rows[sizeof tables / sizeof tables[0]];
 
 	for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
-		const enum status st = table_discard(s, tables[i], index, &rows[i]);
-
-		if (st != ST_OK) {
-			(void)fprintf(stderr, "%s: cannot discard the backup's table %s: %s\n",
-			              c->program, tables[i]->name, status_text(st));
+		if (!discard_table(c, s, tables[i], index, &rows[i]))
 			return false;
-		}
 	}
 	(void)printf(
 	    "discards: logins of MCP clients (%zu), users' browser sessions (%zu) and grants\n"
@@ -750,6 +820,7 @@ static int restore_backup(const struct cli *c, const char *path, bool dry_run)
 {
 	struct archive_header header;
 	struct store *s;
+	size_t n_keys;
 	int code = CLI_FAILED;
 	int fd = -1;
 
@@ -766,7 +837,8 @@ static int restore_backup(const struct cli *c, const char *path, bool dry_run)
 	if (code >= 0)
 		goto out;
 	code = CLI_FAILED;
-	if (!check_data_dir_empty(c) || !discard_sign_ins(c, s))
+	if (!check_data_dir_empty(c) || !discard_sign_ins(c, s) ||
+	    !suspend_keys(c, s, store_index(s) + 1, &n_keys))
 		goto out;
 	code = CLI_OK;
 	warn_about_revocations("after the backup");

@@ -9,6 +9,7 @@
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
+#include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/remote.h"
 #include "replication/cluster/identity.h"
@@ -16,6 +17,7 @@
 
 enum {
 	RPC_TIMEOUT_MS = 10000,
+	KEYS_TIMEOUT_MS = 60000,
 	SHOWN_MAX = 10,            /* IDs listed per kind of difference */
 	PAGE_MEMORY_MAX = 8 << 20, /* arena limit for one reply */
 	HEX_TEXT_SIZE = 17,
@@ -223,6 +225,93 @@ static void show_comparison(const struct resolve *r)
 	(void)fflush(stdout);
 }
 
+/* --- API keys -------------------------------------------------------------------------------- */
+
+/* Return the new array of a cluster's keys, or NULL if it has no quorum to list them. */
+static json_t *fetch_keys(struct resolve *r, const struct compared_cluster *s)
+{
+	const struct remote_call call = {s->node, "erlmcp_auth",  "list_keys", NULL,
+	                                 0,       KEYS_TIMEOUT_MS};
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	return remote_call_text(r->client, &call, &text) == ST_OK ? json_parse(buf_view(&text))
+	                                                          : NULL;
+}
+
+/* Append to ret the IDs of the kept cluster's active keys that the discarded one lacks, and thus
+ * may have revoked. Returns their number, or -1 if the keys cannot be compared. */
+static long find_doubtful_keys(struct resolve *r, const struct compared_cluster *discarded,
+                               const struct compared_cluster *kept, struct buf *ret)
+{
+	json_auto_t *theirs = fetch_keys(r, discarded);
+	json_auto_t *ours = theirs == NULL ? NULL : fetch_keys(r, kept);
+	json_auto_t *known = json_object();
+	const json_t *key;
+	long n = 0;
+	size_t i;
+
+	if (ours == NULL)
+		return -1;
+	json_array_foreach (theirs, i, key)
+		(void)json_object_set_new(known, json_get_str(key, "id"), json_true());
+	json_array_foreach (ours, i, key) {
+		const char *id = json_get_str(key, "id");
+
+		if (json_get_bool(key, "suspended") || json_object_get(known, id) != NULL)
+			continue;
+		buf_printf(ret, "%s%s", n == 0 ? "" : ",", id);
+		n++;
+	}
+	return n;
+}
+
+/* Returns false after printing an error. */
+static bool suspend_keys(struct resolve *r, const struct compared_cluster *kept,
+                         const struct buf *ids)
+{
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
+	const struct term *argument = term_binary(&arena, ids->base, ids->len);
+	const struct remote_call call = {kept->node, "erlmcp_auth",  "suspend_keys", &argument,
+	                                 1,          KEYS_TIMEOUT_MS};
+	AUTO_BUF reply = buf_with_limit(SIZE_MAX);
+
+	if (buf_status(ids) == ST_OK && !arena.failed &&
+	    remote_call_text(r->client, &call, &reply) == ST_OK)
+		return true;
+	(void)fprintf(stderr,
+	              "%s: %s did not suspend the keys, so no cluster was discarded: check that it "
+	              "serves and runs this release, and repeat the command\n",
+	              r->cli->program, kept->node);
+	return false;
+}
+
+/* Say what the discarded cluster may have withdrawn, and if confirmed, suspend the keys among that.
+ * Returns false after printing an error. */
+static bool handle_withdrawals(struct resolve *r, const struct compared_cluster *discarded,
+                               const struct compared_cluster *kept, bool confirmed)
+{
+	AUTO_BUF ids = buf_with_limit(SIZE_MAX);
+	const long n_keys = find_doubtful_keys(r, discarded, kept, &ids);
+
+	(void)printf(
+	    "\nwarning: users blocked and permissions withdrawn only in %s stay valid in the "
+	    "kept cluster:\ncompare `erlmcp-admin user list` and `erlmcp-admin show --no-base` "
+	    "on both.\n",
+	    discarded->label);
+	if (n_keys < 0)
+		(void)printf(
+		    "So do API keys revoked there, because a cluster without a quorum cannot "
+		    "list its keys.\n");
+	if (n_keys <= 0)
+		return true;
+	(void)printf(
+	    "\nsuspends: the API keys that %s lacks and may have revoked (%ld). On the kept\n"
+	    "          cluster, make them work again with `erlmcp-admin key reinstate`\n"
+	    "          and add --except ID,USER,... to leave out those that it has.\n",
+	    discarded->label, n_keys);
+	return !confirmed || suspend_keys(r, kept, &ids);
+}
+
 /* --- Discarding a cluster -------------------------------------------------------------------- */
 
 static bool is_member(const struct compared_cluster *s, const char *name)
@@ -302,10 +391,8 @@ static int resolve_split_brain(struct resolve *r, const char *keep, bool confirm
 	    !is_resolvable(r) || !compare_clusters(r))
 		return CLI_FAILED;
 	show_comparison(r);
-	(void)printf("\nwarning: API keys revoked and users blocked only in %s stay valid in the "
-	             "kept cluster.\nSo do permissions withdrawn there: compare `erlmcp-admin "
-	             "show --no-base` on both.\n",
-	             discarded->label);
+	if (!handle_withdrawals(r, discarded, &r->clusters[kept], confirmed))
+		return CLI_FAILED;
 	if (confirmed)
 		return discard_cluster(r, discarded, &r->clusters[kept]);
 	(void)printf(

@@ -194,7 +194,7 @@ static struct http_text get_password(const struct http_head *head, struct buf *p
 	                          (size_t)(plain->base + plain->len - colon - 1)};
 }
 
-/* A key that this node does not know may have just been created on another node. */
+/* A key that this node rejects may have just been created or reinstated on another node. */
 enum auth_result auth_verify_api_key(struct authentication *a, struct http_text key, const char *id)
 {
 	const struct known_key *entry;
@@ -204,8 +204,13 @@ enum auth_result auth_verify_api_key(struct authentication *a, struct http_text 
 		a->reason = status_text(ST_NOMEM);
 		return AUTH_UNAVAILABLE;
 	}
-	if (entry == NULL && !a->confirmed)
+	if (!a->confirmed && (entry == NULL || api_key_is_suspended(entry->hash)))
 		return auth_wait_for_table(a);
+	if (entry != NULL && api_key_matches_suspended(key.at, key.len, entry->hash)) {
+		memcpy(a->rejected_key_id, id, sizeof a->rejected_key_id);
+		a->reason = API_KEY_SUSPENDED_REASON;
+		return AUTH_BAD_TOKEN;
+	}
 	if (entry == NULL || !api_key_matches(key.at, key.len, entry->hash)) {
 		memcpy(a->rejected_key_id, id, sizeof a->rejected_key_id);
 		a->key_revoked = auth_was_issued(a->gateway, key, id);

@@ -302,7 +302,24 @@ static const char *find_program_conflict(const struct authentication *a)
 	return NULL;
 }
 
-/* Return a new object whose keys are the blocked principals. */
+static void add_principal(json_t *set, const json_t *principal)
+{
+	if (json_is_string(principal))
+		(void)json_object_set_new_nocheck(set, json_string_value(principal), json_true());
+}
+
+/* record is an account, a block or NULL. */
+static void add_principals(json_t *set, const json_t *record)
+{
+	const json_t *aliases = json_object_get(record, "aliases");
+
+	add_principal(set, json_object_get(record, "principal"));
+	for (size_t i = 0; i < json_array_size(aliases); i++)
+		add_principal(set, json_array_get(aliases, i));
+}
+
+/* Return a new object whose keys are the blocked principals. A removal deletes the account, so its
+ * block must cover every principal that index_principals() has kept from passing as a program. */
 static json_t *find_blocked_accounts(const struct gateway *gw)
 {
 	struct table_mirror *blocks = &gw->auth->blocks;
@@ -312,16 +329,11 @@ static json_t *find_blocked_accounts(const struct gateway *gw)
 		const struct table_row *row = &blocks->rows[i];
 		char name[USER_NAME_MAX];
 		char buffer[USER_NAME_MAX];
-		const json_t *record;
-		const char *owner;
 
 		(void)snprintf(name, sizeof name, "%.*s", (int)row->key.len, row->key.at);
-		record = auth_find_provider_user(gw, find_spelling(gw->auth, name, buffer));
-		if (record == NULL)
-			record = table_mirror_decoded(blocks, row);
-		owner = json_opt_str(record, "principal");
-		if (owner != NULL)
-			(void)json_object_set_new_nocheck(accounts, owner, json_true());
+		add_principals(accounts,
+		               auth_find_provider_user(gw, find_spelling(gw->auth, name, buffer)));
+		add_principals(accounts, table_mirror_decoded(blocks, row));
 	}
 	return accounts;
 }
@@ -356,6 +368,17 @@ static enum auth_lapse check_admission(struct authentication *a)
 	return st == ST_REFUSED ? LAPSE_REVOKED : LAPSE_UNVERIFIABLE;
 }
 
+/* This also covers the logins and browser sessions that were made with the key. */
+static bool has_suspended_key(const struct authentication *a)
+{
+	const char *id = a->caller.identity.key_id;
+	const struct known_key *key = NULL;
+
+	if (id == NULL || auth_find_key(a->gateway, id, &key) != ST_OK || key == NULL)
+		return false;
+	return api_key_is_suspended(key->hash);
+}
+
 enum auth_lapse auth_find_lapse(struct authentication *a)
 {
 	const struct auth_state *s = a->gateway->auth;
@@ -376,6 +399,10 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 	}
 	if (caller.key_id != NULL && table_mirror_find(&s->keys, caller.key_id, now_ms) == NULL) {
 		a->reason = "the API key has been revoked";
+		return LAPSE_REVOKED;
+	}
+	if (has_suspended_key(a)) {
+		a->reason = API_KEY_SUSPENDED_REASON;
 		return LAPSE_REVOKED;
 	}
 	if (caller.login_id != NULL &&

@@ -1,12 +1,11 @@
 /* Online backup of the store to a file in the format of replication/store/archive.h.
  *
  * The backup starts with a linearizable read, so it includes every write acknowledged before the
- * request. A node without a quorum backs up its local state and reports a warning. A copy-on-write
- * snapshot is then encoded incrementally on the event loop and written by a worker thread, so
- * requests are not blocked. The file gets its final name once it is durable, and never replaces an
- * existing file.
+ * request, and fails without a quorum. A copy-on-write snapshot is then encoded incrementally on
+ * the event loop and written by a worker thread, so requests are not blocked. The file gets its
+ * final name once it is durable, and never replaces an existing file.
  *
- * An export is a backup for a caller on another host. It needs a quorum, has a fixed name in the
+ * An export is a backup for a caller on another host. It has a fixed name in the
  * data directory, replaces the previous export and is deleted once it has been read to its end. */
 #include <errno.h>
 #include <fcntl.h>
@@ -51,7 +50,6 @@ struct backup {
 	size_t chunk_offset;                  /* offset of the current chunk in bytes */
 	bool in_chunk;                        /* a chunk is partially encoded */
 	uint64_t written;                     /* bytes written to the file */
-	bool confirmed;                       /* a quorum confirmed the index */
 	bool is_export;
 	bool last_write;      /* the buffer ends with the manifest */
 	bool unthrottled;     /* copy-on-write memory is high, so skip pauses */
@@ -218,12 +216,10 @@ static void write_done(void *arg)
 		backup_step(b);
 		return;
 	}
-	backup_finish(
-	    b, ST_OK,
-	    "%.300s: %" PRIu64 " sessions and call journals at index %" PRIu64
-	    ", digest %016" PRIx64 ", %" PRIu64 " bytes%s",
-	    b->path, b->header.sessions, b->header.index, b->header.digest, b->written,
-	    b->confirmed ? "" : ". WARNING: no majority confirmed that this is the newest state");
+	backup_finish(b, ST_OK,
+	              "%.300s: %" PRIu64 " sessions and call journals at index %" PRIu64
+	              ", digest %016" PRIx64 ", %" PRIu64 " bytes",
+	              b->path, b->header.sessions, b->header.index, b->header.digest, b->written);
 }
 
 /* Encode the next chunk with its header, or the manifest after the last chunk. Returns ST_BUSY if a
@@ -320,12 +316,15 @@ static void on_read(void *arg, enum status st, const uint8_t *result, size_t len
 
 	(void)result;
 	(void)len;
-	b->confirmed = st == ST_OK;
 	if (b->host->closed || core_identity(b->host->core)->state == IDENTITY_EMPTY)
 		backup_finish(b, ST_CLOSED,
 		              "this node is not a cluster member or is shutting down");
-	else if (b->is_export && !b->confirmed)
-		backup_finish(b, st, "not exported: no majority confirmed this node's state");
+	else if (st != ST_OK)
+		backup_finish(
+		    b, st,
+		    "no backup was written: no majority confirmed this node's state. Repeat "
+		    "the command on another node. If none serves, `erlmcp-admin backup "
+		    "salvage FILE` saves all that this node has stored");
 	else
 		backup_start(b);
 }
@@ -429,7 +428,7 @@ static void api_read_export(struct api_host *host, struct api_call *call)
 /* clang-format off */
 const struct api_entry api_backup_functions[] = {
     {"erlmcp_backup", "create", 1, "File", .handler = api_backup, .is_audited = true,
-     .doc = "Writes a consistent backup to a new file on this node without blocking requests. Returns {ok, Text}.",
+     .doc = "Writes a consistent backup to a new file on this node without blocking requests. Needs a quorum. Returns {ok, Text}.",
      .details = "Restore the backup with `erlmcp-admin restore`.",
      .example = "erlmcp_backup:create(\"/var/lib/erlmcp/monday.backup\")."},
     {"erlmcp_backup", "export", 0, "", .handler = api_export, .is_audited = true,

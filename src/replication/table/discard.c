@@ -11,14 +11,16 @@ static void append_key(void *keys, const struct table_row *row)
 	buf_u8(keys, '\0');
 }
 
-static enum status delete_row(struct store *store, const struct table *table, uint64_t index,
-                              const char *key)
+/* Write the row's entry, or delete it if entry is NULL. */
+static enum status change_row(struct store *store, const struct table *table, uint64_t index,
+                              const char *key, const struct buf *entry)
 {
 	const int64_t now_ms = store_time_ms(store);
 	const struct command_header header = {.now_ms = now_ms,
 	                                      .wall_ms = store_wall_ms(store, now_ms)};
 	const struct session_id id = tables_session();
 	char name[SESSION_KEY_MAX + 1];
+	struct command_key entry_key = {.bytes = (const uint8_t *)name};
 	struct store_reply reply;
 	AUTO_BUF command = buf_with_limit(COMMAND_MAX);
 	AUTO_BUF result = buf_with_limit(STORE_RESULT_MAX);
@@ -26,8 +28,11 @@ static enum status delete_row(struct store *store, const struct table *table, ui
 
 	if (!layout_entry_name(table, key, name))
 		return ST_INVALID;
-	command_unset(&command, &header, &id,
-	              &(struct command_key){.bytes = (const uint8_t *)name, .len = strlen(name)});
+	entry_key.len = strlen(name);
+	if (entry == NULL)
+		command_unset(&command, &header, &id, &entry_key);
+	else
+		command_put(&command, &header, &id, &entry_key, entry->base, entry->len);
 	st = buf_status(&command);
 	if (st == ST_OK)
 		st = store_apply(store, index, command.base, command.len, &result);
@@ -36,8 +41,27 @@ static enum status delete_row(struct store *store, const struct table *table, ui
 	return st == ST_OK ? store_result_status(reply.result) : st;
 }
 
-enum status table_discard(struct store *store, const struct table *table, uint64_t index,
-                          size_t *ret_rows)
+static enum status rewrite_row(struct store *store, const struct table *table, uint64_t index,
+                               const char *key, table_rewrite_cb rewrite)
+{
+	struct table_row row = layout_find(store, table, key);
+	AUTO_BUF value = buf_with_limit(COMMAND_MAX);
+	AUTO_BUF entry = buf_with_limit(COMMAND_MAX);
+	const enum status st = rewrite(row.value, &value);
+
+	if (st != ST_OK)
+		return st == ST_EXISTS ? ST_OK : st;
+	row.value = buf_view(&value);
+	if (!layout_encode_value(table, &row, &entry))
+		return ST_INVALID;
+	if (buf_status(&entry) != ST_OK)
+		return buf_status(&entry);
+	return change_row(store, table, index, key, &entry);
+}
+
+/* Deletes the rows if rewrite is NULL. */
+static enum status change_rows(struct store *store, const struct table *table, uint64_t index,
+                               table_rewrite_cb rewrite, size_t *ret_rows)
 {
 	AUTO_BUF keys = buf_with_limit(SIZE_MAX);
 	size_t n_rows = 0;
@@ -48,10 +72,25 @@ enum status table_discard(struct store *store, const struct table *table, uint64
 	for (size_t at = 0; st == ST_OK && at < keys.len; n_rows++) {
 		const char *key = (const char *)keys.base + at;
 
-		st = delete_row(store, table, index, key);
+		if (rewrite == NULL)
+			st = change_row(store, table, index, key, NULL);
+		else
+			st = rewrite_row(store, table, index, key, rewrite);
 		at += strlen(key) + 1;
 	}
 	if (st == ST_OK)
 		*ret_rows = n_rows;
 	return st;
+}
+
+enum status table_discard(struct store *store, const struct table *table, uint64_t index,
+                          size_t *ret_rows)
+{
+	return change_rows(store, table, index, NULL, ret_rows);
+}
+
+enum status table_rewrite(struct store *store, const struct table *table, uint64_t index,
+                          table_rewrite_cb rewrite, size_t *ret_rows)
+{
+	return change_rows(store, table, index, rewrite, ret_rows);
 }

@@ -179,6 +179,7 @@ static bool is_current_key_of(const json_t *key, const char *user)
 	const long long expires_ms = json_get_int(key, "expires_ms");
 
 	return user_names_equal(json_get_str(key, "user"), user) &&
+	       !json_get_bool(key, "suspended") &&
 	       (expires_ms == 0 || expires_ms / 1000 >= time(NULL));
 }
 

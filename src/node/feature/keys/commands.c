@@ -72,6 +72,17 @@ static int key_create_command(struct cli *c, int argc, char **argv)
 	return CLI_USAGE;
 }
 
+static int key_reinstate_command(struct cli *c, int argc, char **argv)
+{
+	const bool has_exceptions = argc == 3 && strcmp(argv[1], "--except") == 0;
+	const char *const args[] = {"reinstate_keys", has_exceptions ? argv[2] : ""};
+
+	if (argc == 1 || has_exceptions)
+		return call_node(c, args, 2, NULL);
+	(void)fprintf(stderr, "usage: erlmcp-admin key reinstate [--except ID,USER,...]\n");
+	return CLI_USAGE;
+}
+
 static int access_change_command(struct cli *c, int argc, char **argv)
 {
 	char function[32];
@@ -107,6 +118,8 @@ static void format_status(const json_t *row, char ret[CELL_MAX])
 		status = "blocked";
 	else if (expires_ms != 0 && expires_ms / 1000 < time(NULL))
 		status = "expired";
+	else if (json_get_bool(row, "suspended"))
+		status = "suspended";
 	else if (json_get_bool(row, "expiring"))
 		status = "expiring";
 	(void)snprintf(ret, CELL_MAX, "%s", status);
@@ -198,6 +211,15 @@ static json_t *sort_by_user(const json_t *rows)
 	return sorted;
 }
 
+static bool has_suspended_key(const json_t *rows)
+{
+	for (size_t i = 0; i < json_array_size(rows); i++) {
+		if (json_get_bool(json_array_get(rows, i), "suspended"))
+			return true;
+	}
+	return false;
+}
+
 static int print_listing(struct cli *c, int argc, char **argv, const char *function,
                          const struct column *columns)
 {
@@ -208,6 +230,11 @@ static int print_listing(struct cli *c, int argc, char **argv, const char *funct
 
 	if (rows != NULL)
 		print_table(columns, sorted);
+	if (has_suspended_key(rows)) {
+		(void)fflush(stdout);
+		(void)fprintf(stderr,
+		              "Suspended keys work again after `erlmcp-admin key reinstate`.\n");
+	}
 	return code;
 }
 
@@ -255,24 +282,27 @@ static void print_revocations(const json_t *user)
 		              json_object_get(user, "revocations"));
 }
 
-/* Add the groups that the node's rules file gives a user to the user's description. */
-static void add_local_groups(struct cli *c, json_t *user)
+/* Add the groups that the node's rules file gives a user to the user's description. Returns an exit
+ * code. */
+static int add_local_groups(struct cli *c, json_t *user)
 {
 	json_auto_t *query = json_pack("{s:s}", "groups_of", json_get_str(user, "user"));
 	char *text = json_dumps(query, JSON_COMPACT);
 	json_auto_t *local = NULL;
+	int code = CLI_FAILED;
 
-	if (text != NULL &&
-	    send_command(c, "can-i", (const char *const[]){text}, 1, &local) == CLI_OK)
+	if (text != NULL)
+		code = send_command(c, "can-i", (const char *const[]){text}, 1, &local);
+	if (code == CLI_OK)
 		directory_add_groups(json_object_get(user, "groups"), local);
 	else
-		(void)fprintf(stderr, "%s: warning: the groups of the rules file are not shown\n",
+		(void)fprintf(stderr, "%s: the groups of the rules file are not shown\n",
 		              c->program);
 	free(text);
+	return code;
 }
 
-/* Store a new description of a user in *ret, which is unchanged on failure. Returns an exit code.
- */
+/* Store a new description of a user in *ret, even if it is incomplete. Returns an exit code. */
 static int fetch_user(struct cli *c, const char *name, json_t **ret)
 {
 	const char *args[] = {"show_user", name};
@@ -280,8 +310,9 @@ static int fetch_user(struct cli *c, const char *name, json_t **ret)
 
 	if (code == CLI_OK)
 		code = send_command(c, "auth", args, 2, ret);
-	if (*ret != NULL)
-		add_local_groups(c, *ret);
+	/* A node without HTTP reads no rules. */
+	if (*ret != NULL && c->config.values.http_port != 0)
+		code = add_local_groups(c, *ret);
 	config_close(&c->config);
 	return code;
 }
@@ -385,6 +416,11 @@ static const struct cli_flag create_flags[] = {
     {0},
 };
 
+static const struct cli_flag reinstate_flags[] = {
+    {"--except", "ID,USER,...", "Leave these keys, and those of these users, suspended."},
+    {0},
+};
+
 static const struct cli_flag block_flags[] = {
     {"--in-advance", NULL, "Accept a name that matches nobody yet."},
     {0},
@@ -416,6 +452,17 @@ const struct cli_command key_commands[] = {
      .min_args = 1,
      .max_args = 1,
      .run = access_change_command},
+    {.name = "key reinstate",
+     .group = CLI_GROUP_USERS,
+     .args = "[--except ID,USER,...]",
+     .summary = "Make suspended API keys work again",
+     .details =
+         "A restore or recovery suspends all keys, because it can lose revocations. Leave out "
+         "those that you had revoked, and revoke them again.",
+     .example = "--except 63c5c6d78aa8,mallory",
+     .max_args = 1,
+     .flags = reinstate_flags,
+     .run = key_reinstate_command},
     {.name = "user list",
      .group = CLI_GROUP_USERS,
      .args = "[--json]",

@@ -281,6 +281,22 @@ void directory_add_groups(json_t *groups, const json_t *more)
 	}
 }
 
+bool directory_key_is_suspended(const struct table_row *row)
+{
+	json_auto_t *hash = read_member(row, "sha256");
+
+	return api_key_is_suspended(json_string_value(hash));
+}
+
+static json_t *describe_key(const struct table_row *row, const char *user)
+{
+	return json_pack("{s:s%, s:s, s:o*, s:o*, s:o*, s:o*, s:o*}", "id", row->key.at,
+	                 row->key.len, "user", user, "groups", read_member(row, "groups"), "scopes",
+	                 read_member(row, "scopes"), "created_ms", read_member(row, "created_ms"),
+	                 "expires_ms", read_member(row, "expires_ms"), "suspended",
+	                 directory_key_is_suspended(row) ? json_true() : NULL);
+}
+
 static json_t *describe_row(enum user_table_id id, const struct table_row *row, const char *user)
 {
 	const size_t skip =
@@ -288,11 +304,7 @@ static json_t *describe_row(enum user_table_id id, const struct table_row *row, 
 	struct grant_row grant = {0};
 
 	if (id == USER_KEYS)
-		return json_pack("{s:s%, s:s, s:o*, s:o*, s:o*, s:o*}", "id", row->key.at,
-		                 row->key.len, "user", user, "groups", read_member(row, "groups"),
-		                 "scopes", read_member(row, "scopes"), "created_ms",
-		                 read_member(row, "created_ms"), "expires_ms",
-		                 read_member(row, "expires_ms"));
+		return describe_key(row, user);
 	if (id == USER_LOGINS)
 		return login_describe(row, user);
 	if (id == USER_SECRETS)

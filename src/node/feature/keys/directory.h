@@ -51,6 +51,9 @@ void directory_close(struct directory *directory);
 /* Return whether there is a block for any spelling of a name. Replica's loop only. */
 bool directory_is_blocked(const struct store *store, const char *user);
 
+/* Return whether a row of api_keys_table is that of a suspended key. */
+bool directory_key_is_suspended(const struct table_row *row);
+
 /* Receives a row, its table, and its user's name as it is spelled there. */
 typedef void (*user_row_cb)(void *arg, enum user_table_id id, const struct table_row *row,
                             const char *user);

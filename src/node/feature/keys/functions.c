@@ -13,6 +13,7 @@
 #include "node/feature/keys/connections.h"
 #include "node/feature/keys/offboarding.h"
 #include "node/feature/keys/query.h"
+#include "node/feature/keys/suspension.h"
 
 enum { MESSAGE_MAX = 512, LIFETIME_MAX_S = 20 * 366 * 86400 };
 
@@ -443,6 +444,14 @@ const struct api_entry key_functions[] = {
      .doc = "Revokes an API key, given the key or its ID. Returns {ok, Text}.",
      .details = "Once this returns, no node serves a request with the key.",
      .example = "erlmcp_auth:revoke_key(<<\"3f9c0a51be72\">>)."},
+    {"erlmcp_auth", "reinstate_keys", 1, "Except", .handler = suspension_reinstate, .is_audited = true,
+     .doc = "Makes all suspended API keys work again, but those of the comma-separated IDs and users. Returns {ok, Text}.",
+     .details = "Equivalent to `erlmcp-admin key reinstate`. If it fails, repeat it.",
+     .example = "erlmcp_auth:reinstate_keys(<<\"3f9c0a51be72,mallory\">>)."},
+    {"erlmcp_auth", "suspend_keys", 1, "Ids", .handler = suspension_suspend, .is_audited = true,
+     .doc = "Suspends the API keys with the comma-separated IDs. Returns {ok, Text}.",
+     .details = "Used by `erlmcp-admin cluster resolve`.",
+     .example = "erlmcp_auth:suspend_keys(<<\"3f9c0a51be72\">>)."},
     {"erlmcp_auth", "block_user", 1, "User", .handler = api_auth_change_user, .is_audited = true,
      .doc = "Rejects all API keys and OAuth tokens of User. Returns {ok, Text}.",
      .details = "Once this returns, no node serves a request of the user.",

@@ -1,6 +1,8 @@
 - name: Show how to restore
   ansible.builtin.debug:
-    msg: Restore the backup on one host and start erlmcp there (RB-007). Then run the playbook without erlmcp_await_restore.
+    msg: >-
+      Restore the backup on one host and start erlmcp there (RB-007). Then run the playbook without
+      erlmcp_await_restore, and reinstate the API keys with `sudo erlmcp-admin key reinstate`.
   run_once: true
   when: erlmcp_await_restore | bool
 

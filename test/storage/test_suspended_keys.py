@@ -1,0 +1,147 @@
+"""API keys after a restore, a recovery and the resolution of a split brain."""
+
+import json
+import os
+import re
+
+import team
+from gateway import Gateway
+from host import previous_release
+from lab import WAIT_TIMEOUT_S, wait_until
+from login_client import Client
+from sign_in_cluster import SignInCluster
+
+SYNC_STATUS = "erlmcp_cluster_sync:get_sync_status()."
+
+
+def status_of(node, key):
+    return team.User(node, "holder", key).post("tools/list").status
+
+
+def key_id(key):
+    return key.split("_")[1]
+
+
+def listed(node):
+    """Return the STATUS of each key by its ID."""
+    rows = [line.split() for line in node.admin("key", "list").stdout.splitlines()[1:]]
+    return {row[0]: row[2] for row in rows}
+
+
+def restore(lab, node, backup):
+    node.stop()
+    node.wipe()
+    printed = node.admin("restore", backup).text
+    node.start()
+    lab.wait_serving(node)
+    return printed
+
+
+def recover(lab, survivor):
+    """Kill all nodes, and continue with one of them."""
+    survivor.admin("key", "list")  # a confirmed read makes the node apply all writes
+    survivor.wait_stored()
+    for node in lab.nodes:
+        node.kill9()
+    assert "suspends: all API keys" in survivor.admin("cluster", "recover").text
+    printed = survivor.admin("cluster", "recover", "--yes").text
+    survivor.start()
+    lab.wait_serving(survivor)
+    return printed
+
+
+def test_restore_revives_no_key(tmp_path):
+    """no restored key works until the printed command reinstates it, and that can leave some out"""
+    with Gateway() as lab:
+        lab.settings.update(team.SETTINGS)
+        (node,) = lab.serve().nodes
+        keys = [team.create_key(node, user) for user in ("ann", "bob", "Eve@example.com")]
+        ann, bob, _ = keys
+        node.eval("[erlmcp_auth:create_key(many) || _ <- lists:seq(1, 300)], ok.")
+        node.admin("backup", str(tmp_path / "monday"))
+        node.admin("key", "revoke", bob)
+        printed = restore(lab, node, str(tmp_path / "monday"))
+        command = re.search(r"`erlmcp-admin (key reinstate)`", printed)[1].split()
+
+        assert [status_of(node, key) for key in keys] == [401, 401, 401]
+        assert "is suspended" in team.User(node, "ann", ann).post("tools/list").read().decode()
+        forged = team.User(node, "ann", ann[:-64] + "0" * 64)
+        assert "is suspended" not in forged.post("tools/list").read().decode()
+        assert list(listed(node).values()) == ["suspended"] * 303
+        assert "key reinstate" in node.admin("key", "list").stderr
+        assert json.loads(node.admin("key", "list", "--json").stdout)[0]["suspended"] is True
+        assert status_of(node, team.create_key(node, "new")) == 200
+
+        assert "bbo is not" in node.admin(*command, "--except", "bbo", code=1).output
+        node.admin(*command, "--except", "bob", "--except", "ann", code=64)
+        node.admin(*command, "bob", code=64)
+        node.admin("backup", str(tmp_path / "tuesday"))
+        restore(lab, node, str(tmp_path / "tuesday"))
+        assert set(listed(node).values()) == {"suspended"}
+
+        done = node.admin(*command, "--except", f"{key_id(bob)},eve@example.com")
+        assert "reinstated 302 keys, and left 2 suspended" in done.text
+        node.restart()
+        lab.wait_serving()
+        assert [status_of(node, key) for key in keys] == [200, 401, 401]
+        node.admin("key", "revoke", bob)
+        assert "reinstated 1 key" in node.admin(*command).text
+        assert [status_of(node, key) for key in keys] == [200, 401, 200]
+
+
+def test_recovery_and_split_brain():
+    """a recovery suspends keys and their logins, and resolve the keys that the other side has revoked"""
+    with SignInCluster(3, provider=False) as lab:
+        first, *others = lab.serve().nodes
+        ann, bob = (team.create_key(first, user) for user in ("ann", "bob"))
+        client = Client(lab, "ann", key=ann).redeem()
+        wait_until(
+            lambda: "state_version => 4" in first.eval(SYNC_STATUS), WAIT_TIMEOUT_S, "version 4"
+        )
+        recover(lab, first)
+        assert status_of(first, ann) == 401
+        assert client.statuses() == {401}
+        first.admin("key", "reinstate")
+        assert status_of(first, ann) == 200
+        assert client.statuses() == {200}
+
+        for node in others:
+            node.start()
+        lab.wait_serving(*others)
+        others[0].admin("key", "revoke", bob)
+        resolve = "cluster", "resolve", others[0].name, "--keep", "THIS"
+        assert "may have revoked (1)" in first.admin(*resolve).text
+        assert status_of(first, bob) == 200
+        first.admin(*resolve, "--yes")
+        assert [status_of(first, key) for key in (ann, bob)] == [200, 401]
+        wait_until(
+            lambda: all(node.state() == "forming" for node in others),
+            WAIT_TIMEOUT_S,
+            "the discarded members have restarted",
+        )
+
+
+def test_previous_release_accepts_no_suspended_key():
+    """a cluster that is held at state version 3 can be downgraded without reviving a key or its login"""
+    with SignInCluster(2, provider=False) as lab:
+        lab.settings["ERLMCP_STATE_VERSION_MAX"] = "3"
+        node = lab.serve().nodes[0]
+        ann, bob = (team.create_key(node, user) for user in ("ann", "bob"))
+        client = Client(lab, "bob", key=bob).redeem()
+        backup = os.path.join(lab.directory, "backup")
+        node.admin("backup", backup)
+
+        def check_after_downgrade():
+            node.admin("key", "reinstate", "--except", "bob")
+            node.stop()
+            node.release = previous_release()
+            node.start()
+            lab.wait_serving(node)
+            assert [status_of(node, key) for key in (ann, bob)] == [200, 401]
+            assert client.statuses() == {401}
+            node.release = "erlmcp"
+
+        assert "logins of MCP clients (1)" in recover(lab, node)
+        check_after_downgrade()
+        restore(lab, node, backup)
+        check_after_downgrade()
