@@ -198,6 +198,7 @@ def test_prototypes_and_unicode_spaces_are_denied(lab):
             "arguments": {
                 "properties": {
                     "force": False,
+                    "repo": {"const": "docs"},
                     "ref": {"pattern": r"^\S+$"},
                     "tag": {"not": {"pattern": r"\s"}},
                     "text": {"pattern": r"^[\s\S]*$"},
