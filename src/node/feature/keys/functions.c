@@ -35,6 +35,17 @@ static const struct term *ok_text(struct arena *a, const void *text, size_t len)
 
 /* --- Changing a table ------------------------------------------------------------------------ */
 
+static void reject_full_table(struct api_call *call)
+{
+	const uint32_t version = store_version(state_store(call->host->state));
+	char limit[TABLE_FULL_SIZE];
+	char message[MESSAGE_MAX];
+
+	(void)snprintf(message, sizeof message, "%s: revoke unused or expired keys",
+	               table_describe_full(&api_keys_table, version, limit));
+	api_reject(call, "limit", message);
+}
+
 static void on_changed(void *arg, enum status st, const struct table_row *row)
 {
 	struct api_call *call = arg;
@@ -46,8 +57,7 @@ static void on_changed(void *arg, enum status st, const struct table_row *row)
 	else if (st == ST_NOT_FOUND)
 		api_reject(call, "not_found", state->missing);
 	else if (st == ST_LIMIT)
-		api_reject(call, "limit",
-		           "the table of API keys is full: revoke unused or expired keys");
+		reject_full_table(call);
 	else if (st == ST_UNKNOWN)
 		api_reject(call, "unknown",
 		           "the change may not have taken effect: repeat it on a serving node");
