@@ -99,6 +99,12 @@ static void read_cookie(struct config *c, const char *path, const struct stat *i
 			c->values.cookie[len] = '\0';
 			set_cookie_origin(c, path);
 		}
+		if (file.len < (size_t)info->st_size)
+			config_report(
+			    c, DIAGNOSTIC_WARNING,
+			    "%s starts with a byte order mark, which is not part of the cookie "
+			    "here, but may be on other nodes; remove it on all of them",
+			    path);
 		explicit_bzero(file.base, file.len);
 	}
 }

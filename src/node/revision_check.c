@@ -6,6 +6,7 @@
 
 #include "config/config.h"
 #include "gateway/access/rules.h"
+#include "gateway/access/trimmed_rules.h"
 #include "gateway/revision/checks.h"
 #include "gateway/revision/store.h"
 #include "lib/base/json_text.h"
@@ -68,7 +69,7 @@ static void check_rules(json_t *list, const struct node_config *config, const ch
 {
 	const struct config_problems problems = {list, "mcp_rules_file", label,
 	                                         "see doc/guides/access-control.md"};
-	json_t *rules = parts[REVISION_RULES];
+	json_auto_t *rules = trimmed_rules(parts[REVISION_RULES], NULL);
 	const char *sign_in_error =
 	    revision_check_sign_in(rules, config_get_text(config, "oidc_issuer")[0] != '\0' &&
 	                                      config_get_text(config, "oidc_allow")[0] == '\0');
@@ -88,6 +89,33 @@ static void check_rules(json_t *list, const struct node_config *config, const ch
 	for (size_t i = 0; i < json_array_size(warnings); i++)
 		config_problems_add(&problems, PROBLEM_WARNING, 0,
 		                    json_string_value(json_array_get(warnings, i)));
+}
+
+static void check_size(json_t *list, const char *setting, const char *path, enum revision_part part,
+                       const json_t *document)
+{
+	AUTO_ERROR error = {0};
+
+	if (revision_check_size(part, document, &error) != ST_OK)
+		config_problems_add(&(struct config_problems){list, setting, path, error.fix},
+		                    PROBLEM_ERROR, 0, error.message);
+}
+
+/* The running node may be one that takes these spaces for a part of the name. */
+static void warn_about_spaces(json_t *list, const char *label, json_t *rules)
+{
+	const struct config_problems problems = {
+	    list, "mcp_rules_file", label,
+	    "check that the rule is meant for that name, and remove the spaces"};
+	json_auto_t *names = json_array();
+	char text[CONFIG_MESSAGE_MAX];
+
+	json_decref(trimmed_rules(rules, names));
+	for (size_t i = 0; i < json_array_size(names); i++) {
+		(void)snprintf(text, sizeof text, "the spaces in \"%.512s\" are ignored",
+		               json_string_value(json_array_get(names, i)));
+		config_problems_add(&problems, PROBLEM_WARNING, 0, text);
+	}
 }
 
 static void report_too_old(json_t *list, const char *message)
@@ -157,6 +185,7 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 			config_check_servers(list, config, parts[REVISION_SERVERS], text, true);
 		if (servers_differ || !json_equal(parts[REVISION_RULES], files[REVISION_RULES]))
 			check_rules(list, config, text, parts, false);
+		warn_about_spaces(list, text, parts[REVISION_RULES]);
 	}
 	if (cause == NULL)
 		check_rules_confine(list, config);
@@ -187,13 +216,21 @@ uint64_t revision_check_node(json_t *list, const struct node_config *config, boo
 	    pins_load_servers_file(config->mcp_servers_file, unused, sizeof unused);
 	json_auto_t *rules = jsonc_load_without_base(rules_file, unused, sizeof unused);
 	json_t *const files[REVISION_PARTS] = {servers, rules};
+	uint64_t number = 0;
 
 	if (config->http_port == 0)
 		return 0;
+	if (!config->local) { /* `erlmcp serve` has no revisions */
+		check_size(list, "mcp_servers_file", config->mcp_servers_file, REVISION_SERVERS,
+		           servers);
+		check_size(list, "mcp_rules_file", rules_file, REVISION_RULES, rules);
+	}
 	check_rules(list, config, rules_file, files, true);
-	return online && identity_may_be_member(config->data_dir)
-	           ? check_revision(list, config, files)
-	           : 0;
+	if (online && identity_may_be_member(config->data_dir))
+		number = check_revision(list, config, files);
+	if (online && number == 0)
+		warn_about_spaces(list, rules_file, rules);
+	return number;
 }
 
 const char *revision_check_note_on_files(const json_t *list, const struct node_config *config)

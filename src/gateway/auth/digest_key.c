@@ -6,9 +6,12 @@
 #include <openssl/hmac.h>
 
 #include "gateway/auth/auth.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/alloc.h"
+#include "lib/base/text.h"
+#include "mcp/gateway_ids.h"
 #include "replication/table/list.h"
 
 enum { SECRET_WORDS = 4 }; /* 256 bits */
@@ -23,11 +26,28 @@ struct digest_key_loader {
 	struct replica_request write; /* of a row that is missing from the mirror */
 	const char *written_row;      /* its key */
 	struct queue waiting;         /* struct authentication */
+	char gateway_id[GATEWAY_ID_LENGTH + 1];
 };
 
 static const struct table_row *find_row(const struct gateway *gw, const char *key)
 {
 	return table_mirror_find(&gw->digest_key_loader->rows, key, frontend_wall_ms(gw->frontend));
+}
+
+static void derive_gateway_id(struct gateway *gw)
+{
+	json_auto_t *label = json_pack("[s]", GATEWAY_IDS_KEY);
+	const uint64_t digest = gateway_json_digest(gw, label);
+
+	_Static_assert(GATEWAY_ID_LENGTH == 2 * sizeof digest, "an ID is a digest in hexadecimal");
+	if (gw->digest_key_known)
+		hex_encode((const uint8_t *)&digest, sizeof digest,
+		           gw->digest_key_loader->gateway_id);
+}
+
+const char *digest_key_gateway_id(const struct gateway *gw)
+{
+	return gw->digest_key_loader->gateway_id;
 }
 
 static void on_rows_changed(struct table_mirror *mirror)
@@ -43,6 +63,7 @@ static void on_rows_changed(struct table_mirror *mirror)
 	gw->digest_key_known =
 	    HMAC(EVP_sha256(), gw->name_key, sizeof gw->name_key, secret->value.at,
 	         secret->value.len, gw->digest_key, NULL) != NULL;
+	derive_gateway_id(gw);
 }
 
 /* A follower may learn that its write succeeded before it applies it; the confirmed read of the
@@ -92,6 +113,7 @@ enum status digest_key_open(struct gateway *gw)
 		return ST_NOMEM;
 	memcpy(gw->digest_key, gw->name_key, sizeof gw->digest_key);
 	gw->digest_key_known = !gw->config.secret_is_guessable;
+	derive_gateway_id(gw);
 	if (gw->config.secret_is_guessable)
 		frontend_mirror_table(gw->frontend, &loader->rows);
 	return ST_OK;

@@ -27,6 +27,10 @@ CHECKED enum status digest_key_open(struct gateway *gw);
 /* Free gw->digest_key_loader after the HTTP thread has ended. Accepts NULL. */
 void digest_key_free(struct digest_key_loader *loader);
 
+/* Return the cluster's public ID (mcp/gateway_ids.h), which is derived from the digest key. The
+ * text is empty until that is known, and its address stays valid until digest_key_free(). */
+const char *digest_key_gateway_id(const struct gateway *gw);
+
 /* Start an attempt to obtain the keys, unless they are known or one is in progress. */
 void digest_key_load(struct gateway *gw);
 

@@ -36,6 +36,7 @@
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
+#include "gateway/access/trimmed_rules.h"
 #include "gateway/audit/audit.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/sealing.h"
@@ -655,7 +656,7 @@ static void on_committed(void *arg, enum status st, uint64_t number)
 	} else if (st == ST_UNSUPPORTED) {
 		fail(change, CHANGE_REJECTED, "cannot encrypt the servers: check secrets_key_file");
 	} else if (st == ST_INVALID) {
-		fail(change, CHANGE_REJECTED, "a file exceeds %d bytes", REVISION_PART_MAX);
+		fail(change, CHANGE_REJECTED, "the servers or rules are too large for a revision");
 	} else {
 		fail_unavailable(change, st);
 	}
@@ -1006,10 +1007,36 @@ static bool is_overdue(const struct change *change)
 	return frontend_now_us(change->gw->frontend) > change->deadline_us;
 }
 
+static bool check_sizes(struct change *change)
+{
+	AUTO_ERROR error = {0};
+
+	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
+		if (revision_check_size(part, change->proposed[part], &error) != ST_OK)
+			return fail(change, CHANGE_REJECTED, "%s; %s", error.message, error.fix);
+	}
+	return true;
+}
+
+/* Before state version 4, a member may take the spaces for a part of the name. */
+static bool check_spaces(struct change *change)
+{
+	json_auto_t *names = json_array();
+
+	if (change->request.kind != CHANGE_KIND_APPLY ||
+	    frontend_state_version(change->gw->frontend) >= STATE_VERSION_0_11)
+		return true;
+	json_decref(trimmed_rules(change->proposed[REVISION_RULES], names));
+	return json_array_size(names) == 0 || fail(change, CHANGE_REJECTED,
+	                                           "rules: the spaces in \"%.128s\" are ignored "
+	                                           "only from state version 4 on; remove them",
+	                                           json_string_value(json_array_get(names, 0)));
+}
+
 static void advance_checks(struct change *change)
 {
 	if (change->local.state == CHECK_MISSING) {
-		if (!check_exposure(change))
+		if (!check_sizes(change) || !check_spaces(change) || !check_exposure(change))
 			return;
 		start_local_check(change);
 	}

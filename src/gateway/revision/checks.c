@@ -23,6 +23,25 @@ json_t *revision_server_names(json_t *servers)
 	return names;
 }
 
+enum status revision_check_size(enum revision_part part, const json_t *document,
+                                struct error *error)
+{
+	const bool is_rules = part == REVISION_RULES;
+	const size_t limit = is_rules ? REVISION_RULES_MAX : REVISION_SERVERS_MAX;
+	const size_t size = json_dumpb(document, NULL, 0, JSON_COMPACT | JSON_ENCODE_ANY);
+
+	if (size <= limit)
+		return ST_OK;
+	error_set(error, ST_LIMIT,
+	          "the %s take %zu bytes as compact JSON, which exceeds the limit of %g MiB for a "
+	          "revision",
+	          is_rules ? "rules" : "servers", size, (double)limit / (1 << 20));
+	error_set_fix(error, "%s",
+	              is_rules ? "use patterns, or the groups of the identity provider"
+	                       : "remove servers or pins");
+	return ST_LIMIT;
+}
+
 const char *revision_check_sign_in(const json_t *rules, bool needs_sign_in_list)
 {
 	return needs_sign_in_list && json_object_get(rules, "signIn") == NULL

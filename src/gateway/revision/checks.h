@@ -6,11 +6,18 @@
 
 #include <stdbool.h>
 
+#include "gateway/revision/store.h"
+#include "lib/base/error.h"
 #include "lib/base/json.h"
 
 /* Return a new array of the names that a rule's "upstreams" can match: ACCESS_OWN_PROVIDERS and the
  * enabled entries of servers, which may be NULL. */
 json_t *revision_server_names(json_t *servers);
+
+/* Check that a document, which may be NULL, fits into a revision. Returns ST_OK, or ST_LIMIT after
+ * setting error. */
+CHECKED enum status revision_check_size(enum revision_part part, const json_t *document,
+                                        struct error *error);
 
 /* Return a static message if the rules lack a "signIn" that the node needs, or else NULL. */
 const char *revision_check_sign_in(const json_t *rules, bool needs_sign_in_list);

@@ -3,6 +3,7 @@
 #include "auth/authorization_server/login.h"
 #include "auth/identity/allow_list.h"
 #include "gateway/access/rules.h"
+#include "gateway/access/trimmed_rules.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
@@ -71,8 +72,8 @@ static bool grants_anything(const json_t *rule, const json_t *servers)
 /* Return a new object for open_policy(). */
 static json_t *pack_configuration(json_t *const parts[REVISION_PARTS])
 {
-	return json_pack("{s:o, s:O*}", "servers", revision_server_names(parts[REVISION_SERVERS]),
-	                 "rules", parts[REVISION_RULES]);
+	return json_pack("{s:o, s:o*}", "servers", revision_server_names(parts[REVISION_SERVERS]),
+	                 "rules", trimmed_rules(parts[REVISION_RULES], NULL));
 }
 
 static void open_policy(struct policy *policy, const json_t *configuration,

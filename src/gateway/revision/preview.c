@@ -8,6 +8,7 @@
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/access/tool_check.h"
+#include "gateway/access/trimmed_rules.h"
 #include "gateway/core/state.h"
 #include "gateway/revision/access_diff.h"
 #include "gateway/revision/checks.h"
@@ -176,7 +177,8 @@ static void describe_unmatched_rules(const struct revision_preview *preview, str
 		describe_unmatched_tools(&preview->after.view, rule, i + 1, ret);
 }
 
-/* Return a new object whose keys and values are the patterns in the "upstreams" of any rule. */
+/* Return a new object whose values are the patterns in the "upstreams" of any rule, and whose keys
+ * are their trimmed forms. */
 static json_t *collect_upstream_patterns(const json_t *rules)
 {
 	json_t *patterns = json_object();
@@ -186,8 +188,11 @@ static json_t *collect_upstream_patterns(const json_t *rules)
 	size_t k;
 
 	json_array_foreach (json_object_get(rules, "rules"), i, rule) {
-		json_array_foreach (json_object_get(rule, "upstreams"), k, pattern)
-			(void)json_object_set(patterns, json_string_value(pattern), pattern);
+		json_array_foreach (json_object_get(rule, "upstreams"), k, pattern) {
+			json_auto_t *trimmed = pattern_trim(json_string_value(pattern));
+
+			(void)json_object_set(patterns, json_string_value(trimmed), pattern);
+		}
 	}
 	return patterns;
 }
@@ -253,7 +258,7 @@ static void copy_rules(struct configuration *config, const json_t *rules)
 	char error[ACCESS_ERROR_MAX];
 
 	if (json_is_null(copy) || access_rules_parse(copy, &config->rules, error) == ST_OK)
-		config->document = json_incref(copy);
+		config->document = trimmed_rules(copy, NULL);
 }
 
 struct revision_preview *revision_preview_new(struct gateway *gw,

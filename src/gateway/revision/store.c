@@ -32,6 +32,9 @@
 enum {
 	CHUNK_BYTES = 60 * 1024,
 	HISTORY_BYTES_MAX = 3 << 20, /* the rest of the table is for writes in progress */
+	/* Up to this size, the previous revision is kept all the same, so that a change of large
+	 * rules can be rolled back. The table then still has room for the largest commit. */
+	LAST_TWO_BYTES_MAX = 21 << 18,
 	KEY_SIZE = 64,
 	LABEL_MAX = 200,        /* bytes of "author" and "via" */
 	RETRY_US = 1000000,     /* between attempts to load or to seal */
@@ -597,10 +600,14 @@ void revision_confirm(struct gateway *gw, revision_done_cb done, void *arg)
 
 /* --- Committing ------------------------------------------------------------------------------ */
 
+static bool names_servers(const char *name)
+{
+	return name[0] == part_names[REVISION_SERVERS][0];
+}
+
 static bool must_seal(const struct gateway *gw, const char *name, size_t len)
 {
-	return name[0] == part_names[REVISION_SERVERS][0] && len > strlen("null") &&
-	       sealing_is_required(gw);
+	return names_servers(name) && len > strlen("null") && sealing_is_required(gw);
 }
 
 /* Add a part of the commit `id` to head, and its chunks to op->rows. */
@@ -611,6 +618,7 @@ static enum status add_part(struct operation *op, json_t *head, const char *name
 	char *text = json_dumps(document, JSON_COMPACT | JSON_ENCODE_ANY);
 	struct bytes_view bytes = {(const uint8_t *)text, text == NULL ? 0 : strlen(text)};
 	const bool seals = must_seal(gw, name, bytes.len);
+	const size_t limit = names_servers(name) ? REVISION_SERVERS_MAX : REVISION_RULES_MAX;
 	enum status st = ST_OK;
 	char key[KEY_SIZE];
 	const int prefix = snprintf(key, sizeof key, "%" PRIu64 "/%016" PRIx64 "/",
@@ -619,7 +627,7 @@ static enum status add_part(struct operation *op, json_t *head, const char *name
 
 	if (text == NULL) {
 		st = ST_NOMEM;
-	} else if (bytes.len > REVISION_PART_MAX) {
+	} else if (bytes.len > limit) {
 		st = ST_INVALID;
 	} else if (seals) {
 		st = keyring_seal_binary(sealing_is_available(gw) ? sealing_keyring(gw) : NULL,
@@ -670,6 +678,8 @@ static void trim_history(json_t *head)
 		json_object_foreach (parts, key, stored)
 			bytes += integer_of(stored, "bytes");
 		if (n <= REVISION_HISTORY_MAX && bytes <= HISTORY_BYTES_MAX)
+			return;
+		if (n == 2 && bytes <= LAST_TWO_BYTES_MAX)
 			return;
 		for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
 			stored = find_part(head, json_array_get(history, n - 2), part, name);

@@ -23,9 +23,10 @@ struct store;
 enum revision_part { REVISION_SERVERS, REVISION_RULES, REVISION_PARTS };
 
 enum {
-	REVISION_HISTORY_MAX = 20,   /* revisions that are kept; fewer if they are large */
-	REVISION_PART_MAX = 1 << 20, /* bytes of a part as compact JSON */
-	REVISION_MESSAGE_MAX = 200,  /* bytes of the reason for a change */
+	REVISION_HISTORY_MAX = 20,      /* revisions that are kept; fewer if they are large */
+	REVISION_SERVERS_MAX = 1 << 20, /* bytes as compact JSON */
+	REVISION_RULES_MAX = 5 << 19,   /* likewise; fits 5,000 people in ten groups each */
+	REVISION_MESSAGE_MAX = 200,     /* bytes of the reason for a change */
 };
 
 /* Why a node for which revision_withholds_files() is true rejects MCP requests. */
@@ -135,7 +136,7 @@ void revision_confirm(struct gateway *gw, revision_done_cb done, void *arg);
  *   ST_REFUSED      the current revision is not proposal->base.
  *   ST_UNSUPPORTED  revision_is_supported() is false, or the servers must be encrypted and this
  *                   node has no usable secrets key.
- *   ST_INVALID      a part exceeds REVISION_PART_MAX.
+ *   ST_INVALID      a part exceeds REVISION_SERVERS_MAX or REVISION_RULES_MAX.
  *   ST_UNKNOWN      the quorum was lost, and it may or may not take effect.
  *
  * Any other status, such as ST_FENCED, means that nothing has changed. */

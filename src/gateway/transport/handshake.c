@@ -5,9 +5,12 @@
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
+#include "gateway/auth/digest_key.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
+#include "lib/base/json_text.h"
+#include "mcp/gateway_ids.h"
 #include "upstream/catalog.h"
 
 static bool is_text(const json_t *value)
@@ -99,7 +102,7 @@ static bool has_skills(const struct mcp_request *request, enum mcp_version v)
 	return found;
 }
 
-json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
+static json_t *describe_endpoint(const struct mcp_request *request, enum mcp_version v)
 {
 	const struct gateway *gw = request->gateway;
 	const char *endpoint = request->endpoint;
@@ -118,4 +121,56 @@ json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
 		                                 request, &text);
 	result = mcp_handshake_result(v, text.len == 0 ? NULL : buf_text(&text), skills);
 	return with_tasks(result, v);
+}
+
+/* Return the borrowed IDs that an upstream has listed, or NULL. upstream may be NULL. */
+static const json_t *ids_of_upstream(const struct provider *upstream)
+{
+	return upstream == NULL ? NULL : gateway_ids_of(upstream_handshake(upstream));
+}
+
+static void add_ids(json_t *ids, const json_t *theirs)
+{
+	for (size_t i = 0; i < json_array_size(theirs) && json_array_size(ids) < GATEWAY_IDS_MAX;
+	     i++) {
+		const json_t *id = json_array_get(theirs, i);
+
+		if (json_string_length(id) == GATEWAY_ID_LENGTH &&
+		    !json_has_str(ids, json_string_value(id)))
+			(void)json_array_append_new(ids, json_string(json_string_value(id)));
+	}
+}
+
+/* Return a new array with the IDs of this gateway and those that the caller reaches through it. */
+static json_t *list_gateway_ids(const struct mcp_request *request)
+{
+	const struct gateway *gw = request->gateway;
+	const char *endpoint = request->endpoint;
+	json_t *ids = json_pack("[s]", digest_key_gateway_id(gw));
+	struct catalog_view view;
+
+	if (endpoint != NULL) {
+		add_ids(ids, ids_of_upstream(upstream_set_find(gw->config.upstreams, endpoint,
+		                                               strlen(endpoint))));
+		return ids;
+	}
+	view =
+	    catalog_open_view(gw, &(struct catalog_client){.tool_set = request_tool_set(request)});
+	for (size_t i = 0; i < view.n; i++) {
+		const json_t *theirs = ids_of_upstream(view.sources[i].provider);
+
+		if (theirs != NULL && access_allows_some(gw, request->caller, view.sources[i].name))
+			add_ids(ids, theirs);
+	}
+	free(view.sources);
+	return ids;
+}
+
+json_t *handshake_result(const struct mcp_request *request, enum mcp_version v)
+{
+	json_t *result = describe_endpoint(request, v);
+
+	(void)json_object_set_new(result, "_meta",
+	                          json_pack("{s:o}", GATEWAY_IDS_KEY, list_gateway_ids(request)));
+	return result;
 }

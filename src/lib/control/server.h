@@ -22,9 +22,9 @@ struct uv_loop_s;
 struct control_server;
 
 enum {
-	CONTROL_CLIENTS_MAX = 32,          /* concurrent client connections per node */
-	CONTROL_IDLE_TIMEOUT_MS = 10000,   /* idle timeout for clients with no pending request */
-	CONTROL_REQUEST_MAX = 1024 * 1024, /* bytes; ample for any eval expression */
+	CONTROL_CLIENTS_MAX = 32,        /* concurrent client connections per node */
+	CONTROL_IDLE_TIMEOUT_MS = 10000, /* idle timeout for clients with no pending request */
+	CONTROL_REQUEST_MAX = 4 * 1024 * 1024, /* bytes; fits the largest files of an `apply` */
 	/* bytes; a larger reply is replaced by an error */
 	CONTROL_REPLY_MAX = 64 * 1024 * 1024,
 	CONTROL_ARGS_MAX = 64,

@@ -16,6 +16,7 @@
 #include "mcp/capabilities.h"
 #include "mcp/client/lists.h"
 #include "mcp/footprint.h"
+#include "mcp/gateway_ids.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/note.h"
 #include "mcp/outline.h"
@@ -1518,6 +1519,14 @@ static void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t
 {
 	const json_t *meta = json_object_get(result, "_meta");
 
+	if (c->config.gateway_id != NULL &&
+	    json_has_str(gateway_ids_of(result), c->config.gateway_id)) {
+		client_fail(c,
+		            "the server leads back to this gateway, which cannot list itself; "
+		            "remove or disable the entry",
+		            "");
+		return;
+	}
 	if (c->sessionless) /* 2026-07-28 puts serverInfo in _meta */
 		(void)json_object_set(result, "serverInfo",
 		                      json_object_get(meta, MCP_META("serverInfo")));

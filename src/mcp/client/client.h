@@ -108,6 +108,9 @@ struct mcp_client_config {
 	uint64_t resume_after_id;
 	/* Begin with server/discover instead of initialize, and use only 2026-07-28. */
 	bool skips_initialize;
+	/* The handshake fails if its result lists this ID (mcp/gateway_ids.h). It is borrowed for
+	 * the lifetime of the client, and may be NULL, or empty until it is known. */
+	const char *gateway_id;
 	/* Removes secrets from the server's text before it is quoted in a reason; or NULL. */
 	redact_cb redact;
 	const void *redact_arg; /* borrowed for the lifetime of the client */

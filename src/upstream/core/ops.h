@@ -88,6 +88,7 @@ struct upstream_set_ops {
 	int64_t (*now_us)(void *arg);  /* a monotonic clock */
 	int64_t (*wall_ms)(void *arg); /* Unix time; optional without other nodes */
 	struct budget *buffers;        /* for transports; must outlive the loop, or be NULL */
+	const char *gateway_id;        /* as in struct mcp_client_config; may be NULL */
 	/* Return the keys that encrypt cookies, or NULL. Optional. */
 	const struct keyring *(*keyring)(void);
 	const struct user_credential_source *user_credentials[USER_CREDENTIAL_KINDS]; /* or NULL */

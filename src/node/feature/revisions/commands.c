@@ -12,6 +12,7 @@
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "gateway/revision/change.h"
+#include "gateway/revision/checks.h"
 #include "lib/base/arena.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
@@ -64,6 +65,23 @@ static bool add_member(struct command *command, const char *name, json_t *value)
 	return json_object_set_new(command->request, name, value) == 0 && is_new;
 }
 
+/* Returns false, with a message in text (cap bytes), if the file is too large for a revision. */
+static bool check_size(enum revision_part part, json_t *file, const char *name, char *text,
+                       size_t cap)
+{
+	json_auto_t *stored = json_copy(file);
+	AUTO_ERROR error = {0};
+	char *cause;
+
+	(void)json_object_del(stored, BASE_REVISION_KEY);
+	if (revision_check_size(part, stored, &error) == ST_OK)
+		return true;
+	cause = error_text(&error, ERROR_FOR_OPERATOR);
+	(void)snprintf(text, cap, "%s: %s", name, cause);
+	free(cause);
+	return false;
+}
+
 /* The node also learns of a file that cannot be parsed, so that the attempt is audited. */
 static bool add_file(struct command *command, const char *part, const char *path)
 {
@@ -88,6 +106,8 @@ static bool add_file(struct command *command, const char *part, const char *path
 	/* Rules must not open files: their author may have no other access to this host. */
 	is_loaded =
 	    file != NULL && (is_rules || pins_resolve_files(file, name, error, sizeof error));
+	is_loaded = is_loaded && check_size(is_rules ? REVISION_RULES : REVISION_SERVERS, file,
+	                                    name, error, sizeof error);
 	if (!is_loaded)
 		(void)add_member(command, "invalid", json_text(error));
 	(void)add_member(command, is_rules ? "rules_path" : "servers_path", json_text(name));
@@ -273,7 +293,7 @@ static json_t *execute(const struct command *command, const char *text, bool is_
 	enum status st;
 
 	if (text == NULL || strlen(text) > REQUEST_MAX)
-		return failure(command, CHANGE_REJECTED, "the files exceed the limit of 1 MiB");
+		return failure(command, CHANGE_REJECTED, "the request exceeds the limit of 4 MiB");
 	/* A poll comes first, because its failure leaves no doubt that nothing has changed. */
 	st = send_request(command, "", &response);
 	if (st != ST_OK)
