@@ -55,6 +55,7 @@ json_t *footprint_decode_arguments(const json_t *arguments, char reason[PAYLOAD_
 	static const struct payload_shape plain = {.mode = PAYLOAD_PLAIN};
 	struct bytes_view text = payload_bytes(arguments);
 	AUTO_BUF written = buf_with_limit(SIZE_MAX);
+	AUTO_ERROR error = {0};
 	json_t *decoded;
 
 	if (arguments == NULL)
@@ -64,9 +65,11 @@ json_t *footprint_decode_arguments(const json_t *arguments, char reason[PAYLOAD_
 		json_require_memory(&written);
 		text = buf_view(&written);
 	}
-	decoded = payload_parse(text, &plain, ARGUMENTS_TREE_BYTES_MAX, reason);
-	if (decoded == NULL && strcmp(reason, PAYLOAD_TOO_COMPLEX) == 0)
-		(void)snprintf(reason, PAYLOAD_REASON_MAX,
-		               "too many JSON values to check: split them among several calls");
+	decoded = payload_parse_or_explain(text, &plain, ARGUMENTS_TREE_BYTES_MAX, &error);
+	if (error.code == ST_LIMIT)
+		(void)error_set(&error, ST_LIMIT,
+		                "too many JSON values to check: split them among several calls");
+	if (decoded == NULL)
+		error_format(&error, ERROR_FOR_USER, reason, PAYLOAD_REASON_MAX);
 	return decoded;
 }

@@ -70,7 +70,7 @@ static bool has_opaque_params(const json_t *message)
 }
 
 /* This is a second pass because the method may follow the params. */
-static bool decode_params(json_t *message, size_t max_bytes, char reason[RPC_REASON_MAX])
+static bool decode_params(json_t *message, size_t max_bytes, struct error *error)
 {
 	static const struct payload_shape shape = {.members = params_members};
 	const json_t *params = json_object_get(message, "params");
@@ -81,16 +81,16 @@ static bool decode_params(json_t *message, size_t max_bytes, char reason[RPC_REA
 		return true;
 	return json_object_set_new(
 	           message, "params",
-	           payload_parse(payload_bytes(params), &shape, max_bytes, reason)) == 0;
+	           payload_parse_or_explain(payload_bytes(params), &shape, max_bytes, error)) == 0;
 }
 
-static json_t *parse_message(struct bytes_view text, size_t max_bytes, char reason[RPC_REASON_MAX])
+static json_t *parse_message(struct bytes_view text, size_t max_bytes, struct error *error)
 {
 	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT,
 	                                           .members = message_members};
-	json_t *message = payload_parse(text, &shape, max_bytes, reason);
+	json_t *message = payload_parse_or_explain(text, &shape, max_bytes, error);
 
-	if (message == NULL || decode_params(message, max_bytes, reason))
+	if (message == NULL || decode_params(message, max_bytes, error))
 		return message;
 	json_decref(message);
 	return NULL;
@@ -98,10 +98,10 @@ static json_t *parse_message(struct bytes_view text, size_t max_bytes, char reas
 
 /* Every element gets an equal share of max_bytes. Elements of a batch that is too long to be
  * accepted stay opaque. */
-static json_t *parse_batch(struct bytes_view text, size_t max_bytes, char reason[RPC_REASON_MAX])
+static json_t *parse_batch(struct bytes_view text, size_t max_bytes, struct error *error)
 {
 	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT, .levels = 1};
-	json_t *batch = payload_parse(text, &shape, max_bytes, reason);
+	json_t *batch = payload_parse_or_explain(text, &shape, max_bytes, error);
 	const size_t count = json_array_size(batch);
 
 	for (size_t i = 0; i < count && count <= max_bytes / RPC_BATCH_ELEMENT_BYTES_MIN; i++) {
@@ -110,7 +110,7 @@ static json_t *parse_batch(struct bytes_view text, size_t max_bytes, char reason
 		if (payload_is_object(element) &&
 		    json_array_set_new(
 		        batch, i,
-		        parse_message(payload_bytes(element), max_bytes / count, reason)) != 0) {
+		        parse_message(payload_bytes(element), max_bytes / count, error)) != 0) {
 			json_decref(batch);
 			return NULL;
 		}
@@ -118,43 +118,48 @@ static json_t *parse_batch(struct bytes_view text, size_t max_bytes, char reason
 	return batch;
 }
 
-static json_t *parse_within(struct bytes_view text, size_t max_bytes, char reason[RPC_REASON_MAX])
+static json_t *parse_within(struct bytes_view text, size_t max_bytes, struct error *error)
 {
 	struct json_scanner s = json_scanner_of(text);
 	const uint8_t first = json_scan_peek(&s);
 
 	if (first == '{')
-		return parse_message(text, max_bytes, reason);
+		return parse_message(text, max_bytes, error);
 	if (first == '[')
-		return parse_batch(text, max_bytes, reason);
-	(void)snprintf(reason, RPC_REASON_MAX, "invalid JSON-RPC: expected an object or an array");
+		return parse_batch(text, max_bytes, error);
+	(void)error_set(error, ST_MALFORMED, "invalid JSON-RPC: expected an object or an array");
 	return NULL;
 }
 
-json_t *rpc_parse(const void *text, size_t len, char reason[RPC_REASON_MAX])
+json_t *rpc_parse(const void *text, size_t len, struct error *error)
 {
-	return parse_within((struct bytes_view){text, len}, RPC_ENVELOPE_BYTES_MAX, reason);
+	return parse_within((struct bytes_view){text, len}, RPC_ENVELOPE_BYTES_MAX, error);
 }
 
 json_t *rpc_parse_trusted(const void *text, size_t len, char reason[RPC_REASON_MAX])
 {
-	char ignored[RPC_REASON_MAX];
+	AUTO_ERROR error = {0};
+	json_t *value = parse_within((struct bytes_view){text, len}, SIZE_MAX, &error);
 
-	return parse_within((struct bytes_view){text, len}, SIZE_MAX,
-	                    reason == NULL ? ignored : reason);
+	if (value == NULL && reason != NULL)
+		error_format(&error, ERROR_FOR_USER, reason, RPC_REASON_MAX);
+	return value;
 }
 
 json_t *rpc_parse_from_server(const void *text, size_t len, char reason[RPC_REASON_MAX])
 {
-	json_t *value =
-	    parse_within((struct bytes_view){text, len}, SERVER_ENVELOPE_BYTES_MAX, reason);
 	AUTO_BUF repaired = buf_with_limit(RPC_REPAIRED_BYTES_MAX);
+	AUTO_ERROR error = {0};
+	json_t *value =
+	    parse_within((struct bytes_view){text, len}, SERVER_ENVELOPE_BYTES_MAX, &error);
 
-	if (value != NULL || strstr(reason, json_scan_invalid_utf8) == NULL)
-		return value;
-	utf8_append_sanitized(&repaired, (struct bytes_view){text, len});
-	if (buf_status(&repaired) == ST_OK)
-		value = parse_within(buf_view(&repaired), SERVER_ENVELOPE_BYTES_MAX, reason);
+	if (error.code == ST_MALFORMED)
+		utf8_append_sanitized(&repaired, (struct bytes_view){text, len});
+	if (buf_status(&repaired) == ST_OK && repaired.len > 0 &&
+	    (repaired.len != len || memcmp(repaired.base, text, len) != 0))
+		value = parse_within(buf_view(&repaired), SERVER_ENVELOPE_BYTES_MAX, &error);
+	if (value == NULL)
+		error_format(&error, ERROR_FOR_USER, reason, RPC_REASON_MAX);
 	return value;
 }
 

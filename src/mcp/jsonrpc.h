@@ -71,10 +71,10 @@ struct rpc_message {
 	json_t *error;      /* set in an error response; decoded one level deep */
 };
 
-/* Parse an untrusted message or batch in linear time. Returns a new reference, or NULL with a
- * message in reason if text is not a JSON object or array, or if an envelope has duplicate keys or
- * exceeds RPC_ENVELOPE_BYTES_MAX. */
-json_t *rpc_parse(const void *text, size_t len, char reason[RPC_REASON_MAX]);
+/* Parse an untrusted message or batch in linear time. Returns a new reference, or NULL with *error
+ * set: to ST_LIMIT if an envelope exceeds RPC_ENVELOPE_BYTES_MAX, or to ST_MALFORMED if it has
+ * duplicate keys or text is not a JSON object or array. */
+json_t *rpc_parse(const void *text, size_t len, struct error *error);
 /* Like rpc_parse(), but replace invalid UTF-8 with U+FFFD, as the official clients do when they
  * read from a server. The envelope may need 4 MiB. */
 json_t *rpc_parse_from_server(const void *text, size_t len, char reason[RPC_REASON_MAX]);

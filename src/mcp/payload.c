@@ -203,8 +203,9 @@ void payload_write(struct buf *b, const json_t *value)
 
 struct decoder {
 	struct json_scanner scanner;
-	size_t budget;      /* bytes that the tree may still use */
-	const char *error;  /* static description of an error other than invalid syntax */
+	size_t budget;     /* bytes that the tree may still use */
+	const char *error; /* static description of an error other than invalid syntax */
+	bool is_over_budget;
 	struct buf scratch; /* the key or scalar being decoded */
 };
 
@@ -227,6 +228,7 @@ static json_t *charge(struct decoder *d, json_t *value, size_t cost)
 		return decoder_fail(d, "out of memory");
 	if (cost > d->budget) {
 		json_decref(value);
+		d->is_over_budget |= d->error == NULL;
 		return decoder_fail(d, PAYLOAD_TOO_COMPLEX);
 	}
 	d->budget -= cost;
@@ -415,8 +417,8 @@ static json_t *decode_value(struct decoder *d, const struct payload_shape *shape
 
 /* NOLINTEND(misc-no-recursion) */
 
-json_t *payload_parse(struct bytes_view text, const struct payload_shape *shape, size_t max_bytes,
-                      char reason[PAYLOAD_REASON_MAX])
+json_t *payload_parse_or_explain(struct bytes_view text, const struct payload_shape *shape,
+                                 size_t max_bytes, struct error *error)
 {
 	struct decoder d = {.scanner = json_scanner_of(text), .budget = max_bytes};
 	json_t *value;
@@ -428,12 +430,23 @@ json_t *payload_parse(struct bytes_view text, const struct payload_shape *shape,
 	if (value != NULL && json_scan_finish(&d.scanner))
 		return value;
 	json_decref(value);
-	if (reason != NULL && d.error != NULL)
-		(void)snprintf(reason, PAYLOAD_REASON_MAX, "%s", d.error);
-	else if (reason != NULL)
-		(void)snprintf(reason, PAYLOAD_REASON_MAX, "invalid JSON at byte %td: %s",
-		               d.scanner.at - d.scanner.begin, d.scanner.error);
+	if (d.error != NULL)
+		(void)error_set(error, d.is_over_budget ? ST_LIMIT : ST_MALFORMED, "%s", d.error);
+	else
+		(void)error_set(error, ST_MALFORMED, "invalid JSON at byte %td: %s",
+		                d.scanner.at - d.scanner.begin, d.scanner.error);
 	return NULL;
+}
+
+json_t *payload_parse(struct bytes_view text, const struct payload_shape *shape, size_t max_bytes,
+                      char reason[PAYLOAD_REASON_MAX])
+{
+	AUTO_ERROR error = {0};
+	json_t *value = payload_parse_or_explain(text, shape, max_bytes, &error);
+
+	if (value == NULL && reason != NULL)
+		error_format(&error, ERROR_FOR_USER, reason, PAYLOAD_REASON_MAX);
+	return value;
 }
 
 json_t *payload_new(struct bytes_view text)

@@ -14,6 +14,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/cursor.h"
+#include "lib/base/error.h"
 #include "lib/base/json.h"
 
 /* Limits on decoding. They do not apply to text that stays opaque. */
@@ -55,6 +56,10 @@ struct payload_shape {
  * which may be NULL. */
 json_t *payload_parse(struct bytes_view text, const struct payload_shape *shape, size_t max_bytes,
                       char reason[PAYLOAD_REASON_MAX]);
+/* Like payload_parse(), for a caller that acts on the cause. The code of *error is ST_LIMIT if the
+ * tree would exceed max_bytes, and otherwise ST_MALFORMED. */
+json_t *payload_parse_or_explain(struct bytes_view text, const struct payload_shape *shape,
+                                 size_t max_bytes, struct error *error);
 /* Validate text and return it as a new PAYLOAD_OPAQUE value, or NULL if it is not JSON. */
 json_t *payload_new(struct bytes_view text);
 

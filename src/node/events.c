@@ -341,28 +341,23 @@ void node_log_start(struct node *n)
 	recorder_end(n->recorder);
 }
 
-void node_on_peer_unreachable(void *arg, const char *peer, const char *reason)
+void node_on_peer_unreachable(void *arg, const char *peer, enum net_obstacle obstacle,
+                              const char *reason)
 {
-	static const struct {
-		const char *reason;
-		const char *remedy;
-	} remedies[] = {
-	    {NET_REASON_HOST_NOT_FOUND, ". Is its host up? If so, correct the name in "
-	                                "ERLMCP_SEED_NODES, or add it to DNS or /etc/hosts"},
-	    {NET_REASON_DNS_TIMEOUT, ". Check that the DNS server is running and reachable, or add "
-	                             "the members to /etc/hosts"},
-	    {NET_REASON_STALLED, ". Check its disk and processors"},
-	    {NET_REASON_NOT_REGISTERED, ". Start the node on that host"},
-	    {NET_REASON_EPMD_TIMEOUT,
-	     ". Is its host up? Are ports 4369 and 9100-9105 open between the members?"},
+	static const char *const remedies[] = {
+	    [NET_OBSTACLE_OTHER] = "",
+	    [NET_OBSTACLE_HOST_NOT_FOUND] = ". Is its host up? If so, correct the name in "
+	                                    "ERLMCP_SEED_NODES, or add it to DNS or /etc/hosts",
+	    [NET_OBSTACLE_DNS_TIMEOUT] = ". Check that the DNS server is running and reachable, or "
+	                                 "add the members to /etc/hosts",
+	    [NET_OBSTACLE_NOT_REGISTERED] = ". Start the node on that host",
+	    [NET_OBSTACLE_EPMD_TIMEOUT] =
+	        ". Is its host up? Are ports 4369 and 9100-9105 open between the members?",
+	    [NET_OBSTACLE_STALLED] = ". Check its disk and processors",
 	};
 	const struct node *n = arg;
-	size_t i = 0;
 
-	while (i < sizeof remedies / sizeof remedies[0] && strcmp(reason, remedies[i].reason) != 0)
-		i++;
-	log_line(n->log, LOG_INFO, "Waiting for '%s': %s%s", peer, reason,
-	         i < sizeof remedies / sizeof remedies[0] ? remedies[i].remedy : "");
+	log_line(n->log, LOG_INFO, "Waiting for '%s': %s%s", peer, reason, remedies[obstacle]);
 }
 
 /* Report that the leader's process has exited, which explains why failover starts before the

@@ -171,7 +171,8 @@ void node_on_core_event(void *arg, const struct core_event *ev);
 /* Raise an alarm that concerns no particular peer, or replace its text. A NULL detail clears it. */
 void node_set_alarm(struct node *n, enum alarm alarm, const char *detail);
 /* Network callback: log that a member is still unreachable, and why. arg is the node. */
-void node_on_peer_unreachable(void *arg, const char *peer, const char *reason);
+void node_on_peer_unreachable(void *arg, const char *peer, enum net_obstacle obstacle,
+                              const char *reason);
 
 /* Fill in the status report that this node sends to the other members, and run the periodic data
  * directory, MTU and HTTP checks. Callback for struct core_ops; arg is the node. */

@@ -327,3 +327,10 @@ def test_failures_name_no_setting():
             alice.request("tools/call", name="notes_quote", arguments=arguments)
             wait_until(lambda: shown in browser.open("/account").text, 30, shown)
         assert "audit_log_arguments" not in browser.open("/account").text
+
+        alice.request("tools/call", name="nothing", arguments={})
+        output = lab.nodes[0].admin("calls", "--json").text
+        records = {record.get("reason"): record for record in map(json.loads, output.splitlines())}
+        assert records["Unknown tool"]["unknown_name"]
+        assert "unknown_name" not in records["the tool reported an error"]
+        assert "error; audit_log_arguments logs its text" in lab.nodes[0].admin("calls").text

@@ -94,8 +94,8 @@ static void check_page_links(const json_t *opaque)
 /* A message that is accepted has the same meaning after its envelope is rebuilt. */
 static void check_message(struct bytes_view text, const json_t *expected)
 {
-	char reason[RPC_REASON_MAX];
-	json_t *message = rpc_parse(text.at, text.len, reason);
+	AUTO_ERROR error = {0};
+	json_t *message = rpc_parse(text.at, text.len, &error);
 	struct rpc_outline outline = {0};
 	struct rpc_message m;
 	const char *error;

@@ -19,7 +19,8 @@ static void fuzz_message(const uint8_t *data, size_t size)
 	char reason[SCHEMA_REASON_MAX];
 	struct rpc_message m;
 	const char *rule;
-	json_t *value = rpc_parse(data, size, reason);
+	AUTO_ERROR error = {0};
+	json_t *value = rpc_parse(data, size, &error);
 	struct schema *s;
 	struct buf b;
 

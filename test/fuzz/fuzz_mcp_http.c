@@ -68,7 +68,7 @@ static void send_message(struct fuzz_state *fs, const char *method, unsigned id,
 	char line[256];
 	char name[32] = "";
 	struct mcp_outgoing message = {.request_id = id};
-	char reason[RPC_REASON_MAX];
+	AUTO_ERROR error = {0};
 	const char *violation;
 	json_t *root;
 
@@ -78,7 +78,7 @@ static void send_message(struct fuzz_state *fs, const char *method, unsigned id,
 	               "{\"jsonrpc\":\"2.0\",%s\"method\":\"%s\",\"params\":%s}\n", name, method,
 	               params);
 	message.text = (struct bytes_view){(const uint8_t *)line, strlen(line)};
-	root = rpc_parse(line, message.text.len, reason);
+	root = rpc_parse(line, message.text.len, &error);
 	assert(rpc_decode(root, &message.rpc, &violation) == ST_OK);
 	mcp_http_send(fs->h, fs->now_ms, &message);
 	json_decref(root);

@@ -42,6 +42,12 @@ static enum status fail_handshake(struct handshake *h, enum status st, const cha
 	return st;
 }
 
+static enum status decline_handshake(struct handshake *h, enum status st, const char *reason)
+{
+	h->is_declined = true;
+	return fail_handshake(h, st, reason);
+}
+
 const char *dist_name_host(const char *name)
 {
 	const char *at = strchr(name, '@');
@@ -261,13 +267,13 @@ enum status handshake_decide(struct handshake *h, enum handshake_decision decisi
 		return ST_OK;
 	case HANDSHAKE_NOK:
 		write_status(out, "nok");
-		return fail_handshake(h, ST_EXISTS,
-		                      "simultaneous connect: using the other connection");
+		return decline_handshake(h, ST_EXISTS,
+		                         "simultaneous connect: using the other connection");
 	case HANDSHAKE_NOT_ALLOWED:
 		break;
 	}
 	write_status(out, "not_allowed");
-	return fail_handshake(h, ST_REFUSED, "not allowed");
+	return decline_handshake(h, ST_REFUSED, "not allowed");
 }
 
 static bool remaining_equals(const struct cursor *c, const char *text)
@@ -379,8 +385,8 @@ static enum status read_status(struct handshake *h, struct cursor *c, uint8_t ta
 	if (tag != 's')
 		return fail_handshake(h, ST_MALFORMED, "malformed handshake: status expected");
 	if (remaining_equals(c, "nok"))
-		return fail_handshake(h, ST_EXISTS,
-		                      "simultaneous connect: using the other connection");
+		return decline_handshake(h, ST_EXISTS,
+		                         "simultaneous connect: using the other connection");
 	if (remaining_equals(c, "not_allowed"))
 		return fail_handshake(h, ST_REFUSED, "peer does not allow this node to connect");
 	if (remaining_equals(c, "alive"))

@@ -125,7 +125,9 @@ struct handshake {
 	bool name_requested;         /* peer requested a dynamic name (DFLAG_NAME_ME) */
 	bool simultaneous;           /* initiator: peer abandoned its own attempt for this one */
 	const char *error;           /* static error message, set on failure */
-	enum node_refusal refusal;   /* cause of a failure that retrying will not fix */
+	bool is_declined; /* it failed because another connection wins, or by the caller's decision
+	                   */
+	enum node_refusal refusal; /* cause of a failure that retrying will not fix */
 };
 
 /* Initialize h for an incoming distribution connection. It then waits for the peer's name. */

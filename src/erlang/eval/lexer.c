@@ -108,7 +108,8 @@ static enum status make_integer_token(struct lexer *lx, struct buf *text, unsign
 		return ST_LIMIT;
 	errno = 0;
 	value = strtoll(buf_text(text), NULL, (int)base);
-	if (errno != 0)
+	lx->unsupported = errno != 0;
+	if (lx->unsupported)
 		return lexer_fail(lx, EVAL_INTEGER_TOO_LARGE);
 	ret->kind = TOKEN_INTEGER;
 	ret->value = term_int(lx->arena, value);

@@ -36,6 +36,7 @@ struct lexer {
 	unsigned line;
 	unsigned column;
 	const char *message; /* error message after ST_INVALID; static or in the arena */
+	bool unsupported;    /* the error is about valid Erlang that the evaluator lacks */
 };
 
 /* Initialize a lexer for len bytes of UTF-8 text, which must outlive it. Token data is allocated

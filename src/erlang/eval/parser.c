@@ -85,7 +85,7 @@ bool parser_advance(struct parser *p)
 		return parser_out_of_memory(p);
 	p->st = st;
 	p->error = (struct syntax_error){p->token.line, p->token.column, p->lexer.message,
-	                                 strcmp(p->lexer.message, EVAL_INTEGER_TOO_LARGE) == 0};
+	                                 p->lexer.unsupported};
 	return false;
 }
 

@@ -29,8 +29,7 @@ struct dist_client {
 static void report_tls_failure(void *arg, const char *node, const char *address, const char *reason)
 {
 	(void)arg;
-	if (strncmp(reason, "TLS ", 4) == 0)
-		(void)fprintf(stderr, "Cannot connect to '%s' at %s: %s\n", node, address, reason);
+	(void)fprintf(stderr, "Cannot connect to '%s' at %s: %s\n", node, address, reason);
 }
 
 /* Run the event loop until the current operation completes. Operations in net.h have their own
@@ -45,7 +44,7 @@ static enum status open_net(struct dist_client *client, const struct dist_client
                             char *errbuf, size_t errbuf_size)
 {
 	/* The client does not serve incoming calls; the remote caller times out. */
-	const struct net_ops ops = {.arg = client, .on_rejected = report_tls_failure};
+	const struct net_ops ops = {.arg = client, .on_tls_failure = report_tls_failure};
 	struct net_config *net = xcalloc(1, sizeof *net);
 	const char *reason;
 	enum status st;

@@ -134,11 +134,12 @@ void conn_close(struct net_conn *c, const char *reason)
 	if (p->link == c)
 		handle_link_down(c, reason);
 	else if (p->conn == c && old_state == CONN_CONNECTING)
-		peer_try_next_address(p, reason);
+		peer_try_next_address(p, NET_OBSTACLE_OTHER, reason);
 	else if (p->conn == c && conn_can_try_previous_cookie(c))
 		peer_try_previous_cookie(p);
 	else if (p->conn == c)
-		peer_attempt_failed(p, reason);
+		peer_attempt_failed(p, c->stalled ? NET_OBSTACLE_STALLED : NET_OBSTACLE_OTHER,
+		                    reason);
 	net_wake_at(c->net, net_now(c->net)); /* let the timer free an unused non-member peer */
 }
 
@@ -172,7 +173,7 @@ void conn_on_read_error(struct net_conn *c, int error)
 	if (c->handshake.state == HANDSHAKE_WAIT_ACK && !conn_can_try_previous_cookie(c))
 		net_report_rejection(c->net, c->handshake.peer, c->address, reason);
 	else if (c->outgoing && secure_is_handshaking(c))
-		net_report_rejection(c->net, c->peer->name, c->address, reason);
+		secure_report_failure(c, reason);
 	conn_close(c, reason);
 }
 
@@ -325,6 +326,7 @@ static void conn_on_timeout(struct net_conn *c)
 		return;
 	}
 	if (c->outgoing && c->peer->member && conn_is_acknowledged(c)) {
+		c->stalled = true;
 		conn_close(c, NET_REASON_STALLED);
 		(void)peer_report_stall(c->peer);
 		return;

@@ -218,8 +218,7 @@ static void handle_handshake_error(struct net_conn *c)
 
 	/* Losing a simultaneous connect is not an error, and rejections of outgoing connections are
 	 * reported by report_member_rejection(). */
-	if ((!c->outgoing || c->handshake.refusal == REFUSAL_NONE) &&
-	    strncmp(reason, "simultaneous", 12) != 0 && strcmp(reason, "not allowed") != 0)
+	if ((!c->outgoing || c->handshake.refusal == REFUSAL_NONE) && !c->handshake.is_declined)
 		net_report_rejection(c->net, c->handshake.peer, c->address, reason);
 	if (!conn_can_try_previous_cookie(c))
 		report_member_rejection(c);

@@ -61,7 +61,7 @@ struct net_conn {
 	bool is_liveness;  /* outgoing only: opened as a liveness connection */
 	bool writing;      /* an asynchronous write is in progress */
 	bool idle_expired; /* idle timeout expired; poll once more before closing */
-	bool stalled;      /* kept beyond the idle timeout; see net_ops.on_member_stalled */
+	bool stalled;      /* it has timed out although its host responds; see on_member_stalled */
 	uv_tcp_t tcp;
 	uv_connect_t connect;
 	uv_write_t write;
@@ -111,7 +111,7 @@ struct net_peer {
 	struct address_list addresses; /* last DNS result, most recently reached first */
 	unsigned address_index;        /* index of the address being tried */
 	bool uses_previous_cookie;     /* the peer rejected the current one in this attempt */
-	bool dns_error_reported;       /* NET_REASON_HOST_NOT_FOUND has been reported */
+	bool dns_error_reported;       /* NET_OBSTACLE_HOST_NOT_FOUND has been reported */
 	bool dns_failed;               /* the last lookup failed, so `addresses` may be outdated */
 	char error[NET_ERROR_MAX];     /* why the last link or attempt failed, or "" */
 	int64_t connect_ms;            /* duration of the last TCP connect, or -1 if unknown */
@@ -226,10 +226,10 @@ bool peer_report_stall(struct net_peer *p);
 void peer_attempt_cancel(struct net_peer *p);
 /* End a failed connection attempt and schedule a retry with backoff. If the peer has no link, its
  * unsent requests fail with the given reason. */
-void peer_attempt_failed(struct net_peer *p, const char *reason);
+void peer_attempt_failed(struct net_peer *p, enum net_obstacle obstacle, const char *reason);
 /* Try the peer's next address after the current one proved unreachable. If none is left, fail the
  * connection attempt with the given reason. */
-void peer_try_next_address(struct net_peer *p, const char *reason);
+void peer_try_next_address(struct net_peer *p, enum net_obstacle obstacle, const char *reason);
 /* Return true if c is an outgoing connection whose peer has not accepted the current cookie, and
  * there is a previous one. Closing c then starts a second try, so its failure is not an error. */
 bool conn_can_try_previous_cookie(const struct net_conn *c);
@@ -303,6 +303,8 @@ bool secure_is_handshaking(const struct net_conn *c);
 /* On a node without TLS, check the first byte from a peer. If it starts a TLS record, report the
  * mismatch, close c and return true. */
 bool secure_reject_unexpected(struct net_conn *c, const uint8_t *bytes);
+/* Report that c has failed because of TLS, without closing it. */
+void secure_report_failure(struct net_conn *c, const char *reason);
 /* On a node with TLS, report that the peer does not use it and close c. */
 void secure_reject_plaintext(struct net_conn *c);
 /* Continue the incoming TLS handshakes that the pacer admits. Returns the next deadline in

@@ -16,6 +16,8 @@
 #include "lib/base/alloc.h"
 #include "lib/net/resolver.h"
 
+#define HOST_NOT_FOUND "host name does not resolve"
+
 struct net_peer *peer_find(struct net *n, const char *name)
 {
 	QUEUE_EACH (struct net_peer, p, &n->peers, queue) {
@@ -115,14 +117,15 @@ bool peer_report_stall(struct net_peer *p)
 	return ops->on_member_stalled(ops->arg, p->name);
 }
 
-void peer_attempt_failed(struct net_peer *p, const char *reason)
+void peer_attempt_failed(struct net_peer *p, enum net_obstacle obstacle, const char *reason)
 {
 	struct net *n = p->net;
 
 	if (p->dns_failed && p->addresses.n > 0) {
 		(void)snprintf(p->error, sizeof p->error,
-		               NET_REASON_HOST_NOT_FOUND "; at its last known address: %s", reason);
-		reason = NET_REASON_HOST_NOT_FOUND;
+		               HOST_NOT_FOUND "; at its last known address: %s", reason);
+		reason = HOST_NOT_FOUND;
+		obstacle = NET_OBSTACLE_HOST_NOT_FOUND;
 	} else {
 		(void)snprintf(p->error, sizeof p->error, "%s", reason);
 	}
@@ -134,18 +137,18 @@ void peer_attempt_failed(struct net_peer *p, const char *reason)
 	net_wake_at(n, p->backoff.next_attempt_ms);
 	if (p->member && p->link == NULL && n->ops.on_connect_status != NULL &&
 	    should_report_failure(p->backoff.failures)) {
-		p->dns_error_reported |= strcmp(reason, NET_REASON_HOST_NOT_FOUND) == 0;
-		n->ops.on_connect_status(n->ops.arg, p->name, reason);
+		p->dns_error_reported |= obstacle == NET_OBSTACLE_HOST_NOT_FOUND;
+		n->ops.on_connect_status(n->ops.arg, p->name, obstacle, reason);
 	}
 }
 
 /* Try the peer's next address without backing off, or fail the attempt if no address is left. */
-void peer_try_next_address(struct net_peer *p, const char *reason)
+void peer_try_next_address(struct net_peer *p, enum net_obstacle obstacle, const char *reason)
 {
 	const unsigned next = p->address_index + 1;
 
 	if (next >= p->addresses.n) {
-		peer_attempt_failed(p, reason);
+		peer_attempt_failed(p, obstacle, reason);
 		return;
 	}
 	p->conn = NULL;
@@ -197,7 +200,7 @@ static void attempt_connect(struct net_peer *p, uint16_t port)
 
 	address_set_port(&address, port);
 	if (conn_new(p->net, true, &c) != ST_OK) {
-		peer_attempt_failed(p, "out of memory");
+		peer_attempt_failed(p, NET_OBSTACLE_OTHER, "out of memory");
 		return;
 	}
 	p->conn = c;
@@ -213,9 +216,10 @@ static void on_epmd_reply(void *arg, const uint8_t *bytes, size_t len, const cha
 
 	p->query = NULL;
 	if (bytes == NULL)
-		peer_try_next_address(p, reason);
+		peer_try_next_address(p, NET_OBSTACLE_OTHER, reason);
 	else if (epmd_port_response_decode(bytes, len, &node) != ST_OK)
-		peer_attempt_failed(p, NET_REASON_NOT_REGISTERED);
+		peer_attempt_failed(p, NET_OBSTACLE_NOT_REGISTERED,
+		                    "node is not registered with EPMD");
 	else
 		attempt_connect(p, node.port);
 }
@@ -244,7 +248,7 @@ static void attempt_query_epmd(struct net_peer *p)
 	set_stage(p, ATTEMPT_EPMD, peer_connect_timeout_ms(p));
 	if (epmd_query_start(p->net->loop, &address, &request, on_epmd_reply, p, &p->query) !=
 	    ST_OK)
-		peer_try_next_address(p, "no connection to EPMD");
+		peer_try_next_address(p, NET_OBSTACLE_OTHER, "no connection to EPMD");
 }
 
 /* Store the peer's resolved addresses, with the one that last worked first, so that a broken
@@ -269,7 +273,8 @@ static void report_dns_recovery(struct net_peer *p, bool resolved)
 	const struct net_ops *ops = &p->net->ops;
 
 	if (resolved && p->dns_error_reported && p->link == NULL && ops->on_connect_status != NULL)
-		ops->on_connect_status(ops->arg, p->name, NET_REASON_HOST_RESOLVED);
+		ops->on_connect_status(ops->arg, p->name, NET_OBSTACLE_OTHER,
+		                       "host name now resolves");
 	p->dns_error_reported &= !resolved;
 }
 
@@ -287,7 +292,7 @@ static void on_host_resolved(void *arg, const struct address_list *found)
 	if (p->addresses.n > 0)
 		attempt_query_epmd(p);
 	else
-		peer_attempt_failed(p, NET_REASON_HOST_NOT_FOUND);
+		peer_attempt_failed(p, NET_OBSTACLE_HOST_NOT_FOUND, HOST_NOT_FOUND);
 }
 
 void peer_refresh_addresses(struct net_peer *p)
@@ -336,11 +341,12 @@ static void handle_attempt_timeout(struct net_peer *p)
 		p->stage_deadline_ms += DIAL_TIMEOUT_DISTANT_MS;
 	} else if (epmd_connected && p->member) {
 		/* A member is usually its host's EPMD. */
-		peer_try_next_address(p, NET_REASON_STALLED);
+		peer_try_next_address(p, NET_OBSTACLE_STALLED, NET_REASON_STALLED);
 		(void)peer_report_stall(p);
+	} else if (p->stage == ATTEMPT_RESOLVE) {
+		peer_try_next_address(p, NET_OBSTACLE_DNS_TIMEOUT, "DNS lookup timed out");
 	} else {
-		peer_try_next_address(p, p->stage == ATTEMPT_RESOLVE ? NET_REASON_DNS_TIMEOUT
-		                                                     : NET_REASON_EPMD_TIMEOUT);
+		peer_try_next_address(p, NET_OBSTACLE_EPMD_TIMEOUT, "EPMD query timed out");
 	}
 }
 

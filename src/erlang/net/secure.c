@@ -23,9 +23,19 @@ static int64_t precise_now_us(void)
 	return (int64_t)(uv_hrtime() / 1000);
 }
 
+void secure_report_failure(struct net_conn *c, const char *reason)
+{
+	const struct net_ops *ops = &c->net->ops;
+	const char *node = c->peer != NULL ? c->peer->name : "";
+
+	net_report_rejection(c->net, node, c->address, reason);
+	if (ops->on_tls_failure != NULL)
+		ops->on_tls_failure(ops->arg, node, c->address, reason);
+}
+
 static void reject(struct net_conn *c, const char *reason)
 {
-	net_report_rejection(c->net, c->peer != NULL ? c->peer->name : "", c->address, reason);
+	secure_report_failure(c, reason);
 	conn_close(c, reason);
 }
 

@@ -19,10 +19,6 @@ struct catalog_source;
 struct gateway;
 struct user_identity;
 
-/* Error message for a call that its entry node allowed, but the executing node denies. */
-#define ACCESS_OWNER_DENIED_MESSAGE \
-	"access denied by the rules of the node that would execute this call"
-
 /* Set gw->access. If a rules file is configured, everything is denied until access_apply(). Returns
  * ST_OK or ST_NOMEM. */
 CHECKED enum status access_open(struct gateway *gw);

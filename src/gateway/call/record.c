@@ -11,6 +11,8 @@
 #include "mcp/footprint.h"
 #include "mcp/payload.h"
 
+#define TEXT_IS_OMITTED "audit_log_arguments logs its text"
+
 enum {
 	MESSAGE_BYTES_MAX = 16 << 10, /* bounds the work of redacting a reason */
 	SEARCHED_MESSAGE_MAX = 1024,  /* likewise, of searching it for arguments */
@@ -38,7 +40,8 @@ struct call_record gateway_call_describe(const struct gateway_call *call, json_t
 	return stored;
 }
 
-void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, const char *reason)
+static void record_with_detail(struct gateway_call *call, enum call_outcome outcome,
+                               const char *reason, const char *detail)
 {
 	struct call_record record;
 	json_auto_t *stored = NULL;
@@ -52,9 +55,11 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, c
 	if (outcome == CALL_OUTCOME_UNAVAILABLE && gateway_call_effect(call) == EFFECT_UNKNOWN)
 		record.outcome = CALL_OUTCOME_UNKNOWN;
 	record.reason = reason;
-	if (call->audit.is_ambiguous && !audit_log_has_arguments(call->gateway->audit))
-		record.reason = "Denied by policy: the arguments cannot be checked; "
-		                "audit_log_arguments logs why";
+	record.detail = detail;
+	if (call->audit.is_ambiguous && !audit_log_has_arguments(call->gateway->audit)) {
+		record.reason = "Denied by policy: the arguments cannot be checked";
+		record.detail = "audit_log_arguments logs why";
+	}
 	record.timed_out = call->invocation.timed_out;
 	record.unanswered = call->invocation.unanswered;
 	record.executed = !call->undispatched;
@@ -64,6 +69,11 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, c
 		write_ahead_finish(call->audit.entry, logged);
 		call->audit.entry = NULL;
 	}
+}
+
+void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, const char *reason)
+{
+	record_with_detail(call, outcome, reason, NULL);
 }
 
 /* Return the message of an error response, or the first text of a result, as a new string or NULL.
@@ -159,10 +169,9 @@ static void record_error_without_arguments(struct gateway_call *call)
 		gateway_call_record(call, CALL_OUTCOME_ERROR, json_string_value(message));
 		return;
 	}
-	(void)snprintf(reason, sizeof reason,
-	               "the server returned error %lld; audit_log_arguments logs its text",
+	(void)snprintf(reason, sizeof reason, "the server returned error %lld",
 	               json_integer_value(code));
-	gateway_call_record(call, CALL_OUTCOME_ERROR, reason);
+	record_with_detail(call, CALL_OUTCOME_ERROR, reason, TEXT_IS_OMITTED);
 }
 
 void gateway_call_record_response(struct gateway_call *call)
@@ -176,8 +185,7 @@ void gateway_call_record_response(struct gateway_call *call)
 	} else if (outcome == CALL_OUTCOME_TOOL_ERROR &&
 	           !audit_log_has_arguments(call->gateway->audit)) {
 		/* A result is as confidential as the arguments. */
-		gateway_call_record(
-		    call, outcome, "the tool reported an error; audit_log_arguments logs its text");
+		record_with_detail(call, outcome, "the tool reported an error", TEXT_IS_OMITTED);
 	} else if (outcome == CALL_OUTCOME_ERROR && is_from_server &&
 	           !audit_log_has_arguments(call->gateway->audit)) {
 		record_error_without_arguments(call);

@@ -409,7 +409,7 @@ bool gateway_call_resolve(struct gateway_call *call)
 		gateway_call_set_entry(call, entry);
 		return true;
 	}
-	denied = code != 0 && strcmp(reason, ACCESS_OWNER_DENIED_MESSAGE) == 0;
+	denied = code == RPC_REJECTED;
 	if (denied)
 		call->audit.denial = CALL_OUTCOME_FORBIDDEN;
 	if (denied || (entry == NULL && code != 0 && call->journal.failovers == 0))

@@ -265,6 +265,7 @@ static struct resolution resolve_target(struct catalog_view *view, const struct 
 		result = not_found(t->kind, &route);
 	else if (result.entry != NULL && t->is_completion && !result.entry->provider_validates)
 		result.entry = NULL; /* see lists_send_completion() */
+	result.unknown = result.entry == NULL && !t->is_completion && !route.ambiguous;
 	result.uses_lists = true;
 	result.for_app = route.for_app;
 	result.provisional = route.provisional;
@@ -567,7 +568,9 @@ static const struct catalog_entry *resolve_if_allowed(const struct gateway *gw, 
 		result.denied = !access_allows(gw, client.caller, &target);
 	}
 	if (result.denied)
-		result = failure(RPC_REJECTED, ACCESS_OWNER_DENIED_MESSAGE);
+		result =
+		    failure(RPC_REJECTED,
+		            "access denied by the rules of the node that would execute this call");
 	*ret_code = result.entry == NULL ? result.code : 0;
 	*ret_reason = result.reason;
 	return result.entry;

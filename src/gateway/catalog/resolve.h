@@ -39,6 +39,7 @@ struct resolution {
 	/* The access rules deny the target. entry must not be used, and code is that of an unknown
 	 * target. */
 	bool denied;
+	bool unknown;     /* there is no target of that name */
 	bool uses_lists;  /* the client's overrides could change the response */
 	bool for_app;     /* so could its overrides of any upstream, not only of the target's */
 	bool provisional; /* an upstream that is still starting could change the response */
@@ -56,8 +57,8 @@ struct access_target catalog_access_target(const json_t *root);
 
 /* Return the catalog entry that the JSON-RPC request in root refers to, following the route in its
  * context if it has one. The entry is borrowed until the next resolution. On failure, return NULL
- * with a JSON-RPC error in *ret_code and *ret_reason. NULL with *ret_code set to 0 means that
- * providers do not handle this request. */
+ * with a JSON-RPC error in *ret_code and *ret_reason. The code is RPC_REJECTED only if the access
+ * rules deny the request, and 0 if providers do not handle it. */
 const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
                                             int *ret_code, const char **ret_reason);
 

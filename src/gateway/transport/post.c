@@ -72,14 +72,15 @@ bool gateway_validate_arguments(struct response *response, const json_t *root,
                                 const struct catalog_entry *entry)
 {
 	const json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
+	struct error *failure = &response->request->failure;
 	char reason[SCHEMA_REASON_MAX];
 
 	if (entry->provider_validates || arguments_are_valid(entry, arguments, reason))
 		return true;
-	if (response->request->failure == NULL &&
-	    !audit_log_has_arguments(response->gateway->audit))
-		response->request->failure =
-		    xstrdup("Invalid arguments; audit_log_arguments logs why");
+	if (failure->message == NULL && !audit_log_has_arguments(response->gateway->audit)) {
+		(void)error_set(failure, ST_INVALID, "Invalid arguments");
+		error_set_detail(failure, "audit_log_arguments logs why");
+	}
 	if (entry->kind != CATALOG_TOOL) {
 		response_send_error(response, 200, json_object_get(root, "id"), RPC_INVALID_PARAMS,
 		                    reason);
@@ -201,20 +202,20 @@ bool post_parse(struct mcp_request *request)
 	    request->restart.active
 	        ? buf_view(&request->restart.body)
 	        : (struct bytes_view){request->http->body, request->http->body_len};
-	char reason[RPC_REASON_MAX];
+	AUTO_ERROR failure = {0};
 	const char *error;
 	enum status st;
 
 	if (!request->legacy_sse && !request->restart.active && !check_media_types(request))
 		return false;
 	request->body_len = body.len;
-	request->root = rpc_parse(body.at, body.len, reason);
-	if (request->root == NULL && strcmp(reason, RPC_TOO_COMPLEX) == 0) {
+	request->root = rpc_parse(body.at, body.len, &failure);
+	if (failure.code == ST_LIMIT) {
 		reject_too_complex(request, body);
 		return false;
 	}
 	if (request->root == NULL)
-		return request_reject(request, 400, RPC_PARSE_ERROR, reason);
+		return request_reject(request, 400, RPC_PARSE_ERROR, failure.message);
 	st = read_message(request->root, &request->message, &error);
 	return st == ST_OK ? attach_context_with_headers(request)
 	                   : request_reject(request, 400, RPC_INVALID_REQUEST, error);

@@ -37,8 +37,8 @@ static struct rejection make_final(const struct mcp_request *request, const char
 
 static void note_failure(struct mcp_request *request, const char *cause)
 {
-	if (request->failure == NULL)
-		request->failure = xstrdup(cause);
+	if (request->failure.message == NULL)
+		(void)error_set(&request->failure, ST_REFUSED, "%s", cause);
 }
 
 /* Set request->effect, and return the error that is true of it. */

@@ -20,6 +20,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/transport/restart.h"
+#include "lib/base/error.h"
 #include "lib/base/input_source.h"
 #include "lib/base/json.h"
 #include "mcp/effect.h"
@@ -185,7 +186,7 @@ struct mcp_request {
 	bool running;         /* a phase is executing, so the finalizer must wait */
 	unsigned http_status; /* of the response; 0 until then, and if the client disconnected */
 	enum request_denial denial; /* set by the phase that denies the request */
-	char *failure;              /* the cause of its first error, or the limit reached; owned */
+	struct error failure;       /* its first error, or the limit reached */
 	bool overloaded;            /* it did not fit in the node's memory budget */
 	bool has_call;              /* it has started or joined a call, which has its own record */
 	int64_t received_us;        /* when the body was complete */
@@ -244,10 +245,11 @@ struct mcp_request {
 	const struct catalog_entry *entry; /* NULL if no provider serves the request */
 	int unresolved_code; /* JSON-RPC error if the target is unknown, otherwise 0 */
 	const char *unresolved_reason;
-	bool target_denied; /* by the access rules; acted on by PHASE_AUTHORIZE */
-	bool uses_lists;    /* see struct resolution */
-	bool for_app;       /* see struct resolution */
-	bool provisional;   /* wait for an upstream that is starting */
+	bool target_unknown; /* see struct resolution */
+	bool target_denied;  /* by the access rules; acted on by PHASE_AUTHORIZE */
+	bool uses_lists;     /* see struct resolution */
+	bool for_app;        /* see struct resolution */
+	bool provisional;    /* wait for an upstream that is starting */
 
 	struct retained retained; /* charged by PHASE_LIMIT */
 	struct {

@@ -7,8 +7,6 @@
 #include "lib/base/text.h"
 #include "lib/base/utf8.h"
 
-const char json_scan_invalid_utf8[] = "invalid UTF-8 in a string";
-
 /* The characters that may follow a backslash, except u, and what they stand for. */
 static const uint8_t unescaped[256] = {['"'] = '"',  ['\\'] = '\\', ['/'] = '/',  ['b'] = '\b',
                                        ['f'] = '\f', ['n'] = '\n',  ['r'] = '\r', ['t'] = '\t'};
@@ -126,7 +124,7 @@ static bool scan_string(struct json_scanner *s)
 		if (*at >= 0x80) {
 			at = skip_multibyte_text(at, end);
 			if (at == special)
-				return fail_at(s, at, json_scan_invalid_utf8);
+				return fail_at(s, at, "invalid UTF-8 in a string");
 		} else if (*at != '\\') {
 			return fail_at(s, at, "unescaped control character in a string");
 		} else if (end - at >= 2 && unescaped[at[1]] != 0) {

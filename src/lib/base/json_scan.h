@@ -25,9 +25,6 @@ struct json_scanner {
 	bool opened;       /* the last token was an opening bracket */
 };
 
-/* Value of json_scanner.error, compared by address, for a string that is not valid UTF-8. */
-extern const char json_scan_invalid_utf8[];
-
 /* Return a scanner at the start of text. */
 struct json_scanner json_scanner_of(struct bytes_view text);
 

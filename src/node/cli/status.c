@@ -499,17 +499,22 @@ static bool is_reachable(const json_t *m)
 	return json_get_bool(m, "self") || json_get_bool(m, "heard");
 }
 
-static bool status_member_is_stalled(const json_t *member)
+bool cli_status_has_alarm(const json_t *status, const char *word)
 {
 	const json_t *alarm;
 	size_t i;
 
-	json_array_foreach (json_object_get(json_object_get(member, "report"), "alarms"), i,
-	                    alarm) {
-		if (strcmp(json_get_str(alarm, "word"), "http_stalled") == 0)
-			return is_reachable(member);
+	json_array_foreach (json_object_get(status, "alarms"), i, alarm) {
+		if (strcmp(json_get_str(alarm, "word"), word) == 0)
+			return true;
 	}
 	return false;
+}
+
+static bool status_member_is_stalled(const json_t *member)
+{
+	return cli_status_has_alarm(json_object_get(member, "report"), "http_stalled") &&
+	       is_reachable(member);
 }
 
 /* Return the width of the name column. With up to 19 characters, the table fits in 80 columns. */

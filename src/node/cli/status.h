@@ -33,4 +33,7 @@ bool cli_status_print_cluster(const struct buf *json, bool color);
 CHECKED enum status cli_status_render(const struct buf *json, bool color, bool detailed,
                                       struct buf *b);
 
+/* Return whether a node's status, or a member's report in it, has the alarm with this word. */
+bool cli_status_has_alarm(const json_t *status, const char *word);
+
 #endif

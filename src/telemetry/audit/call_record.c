@@ -148,6 +148,10 @@ void call_record_begin_json(struct buf *b, const struct call_record *record)
 		call_record_put_member(b, "outcome", call_outcome_name(CALL_OUTCOME_UNKNOWN));
 	call_record_put_member(b, record->may_have_run ? "rejected" : "outcome",
 	                       call_outcome_name(record->outcome));
+	if (record->unknown_name)
+		put_literal(b, ",\"unknown_name\":true");
+	if (record->detail != NULL)
+		call_record_put_member(b, "detail", record->detail);
 	if (record->traceparent != NULL)
 		call_record_put_member(b, "traceparent", record->traceparent);
 	if (record->recovered)
@@ -169,6 +173,7 @@ bool call_record_decode(const json_t *json, struct call_record *ret)
 	                            .groups = json_object_get(json, "groups"),
 	                            .address = json_opt_str(json, "address"),
 	                            .reason = json_opt_str(json, "reason"),
+	                            .detail = json_opt_str(json, "detail"),
 	                            .method = json_opt_str(json, "method"),
 	                            .upstream = json_opt_str(json, "upstream"),
 	                            .tool = json_opt_str(json, "tool"),
@@ -176,6 +181,7 @@ bool call_record_decode(const json_t *json, struct call_record *ret)
 	                            .traceparent = json_opt_str(json, "traceparent"),
 	                            .outcome = call_outcome_parse(json_opt_str(json, "outcome")),
 	                            .mutating = json_get_bool(json, "mutating"),
+	                            .unknown_name = json_get_bool(json, "unknown_name"),
 	                            .recovered = json_get_bool(json, "recovered")};
 	return ret->outcome != CALL_OUTCOME_COUNT && time != NULL &&
 	       timestamp_parse(time, &ret->time_ms);

@@ -62,15 +62,17 @@ struct call_record {
 	/* Why it failed or was denied. It may hold secrets, so call_record_begin_json() omits it.
 	 */
 	const char *reason;
+	const char *detail; /* what only operators are told in addition, such as a setting */
 	const char *traceparent;
 	const char *tracestate; /* not part of the JSON form */
 	const json_t *request;  /* the JSON-RPC request with its context; not part of it either */
 	enum call_outcome outcome;
-	bool listed;      /* the target is in the catalog */
-	bool key_revoked; /* the caller has a key that was valid; not part of the JSON form */
-	bool timed_out;   /* the provider gave up waiting; not part of the JSON form */
-	bool unanswered;  /* that was for lack of a client's input; likewise */
-	bool mutating;    /* the target is not known to be read-only */
+	bool listed;       /* the target is in the catalog */
+	bool unknown_name; /* it was rejected because there is no target of that name */
+	bool key_revoked;  /* the caller has a key that was valid; not part of the JSON form */
+	bool timed_out;    /* the provider gave up waiting; not part of the JSON form */
+	bool unanswered;   /* that was for lack of a client's input; likewise */
+	bool mutating;     /* the target is not known to be read-only */
 	bool executed; /* a provider has or may have started the call; not part of the JSON form */
 	/* Restored from the write-ahead copy after its node failed. There may be another record of
 	 * the same call, so it is not counted in metrics. */

@@ -177,8 +177,8 @@ static void describe_tool_set_conflicts(const struct upstream_set *set, struct b
 
 	json_object_foreach (all, name, status) {
 		json_array_foreach (json_object_get(status, "warnings"), i, warning) {
-			if (!text_starts_with(json_string_value(warning), TOOL_SET_CONFLICT_PREFIX))
-				continue;
+			if (i == (size_t)json_get_int(status, "conflicts"))
+				break;
 			buf_printf(ret, "warning: tool set \"%s\": ", name);
 			printable_text(ret, json_string_value(warning));
 			buf_u8(ret, '\n');

@@ -108,8 +108,7 @@ static int count_entries(struct catalog_view *view, enum catalog_kind kind, json
 			continue;
 		++*conflicts;
 		add_warning(warnings,
-		            TOOL_SET_CONFLICT_PREFIX
-		            "%s entry %.128s of %.64s is omitted, because an entry "
+		            "name conflict: %s entry %.128s of %.64s is omitted, because an entry "
 		            "of %.64s has its name; rename or exclude one of them",
 		            catalog_kind_name(kind), item->entry->name, item->source->name,
 		            item->rival->name);

@@ -6,13 +6,10 @@
 
 struct upstream_set;
 
-/* The start of a warning about an entry that is omitted because another one has its name. */
-#define TOOL_SET_CONFLICT_PREFIX "name conflict: "
-
 /* Return the status of each tool set, before access rules, as {NAME: {"tools": COUNT, "resources":
- * COUNT, "prompts": COUNT, "conflicts": COUNT, "warnings": [TEXT, ...]}}. A set that is invalid has
- * only {"error": TEXT}. Logs the warnings that are not in previous, an earlier result or NULL.
- * Returns a new reference. */
+ * COUNT, "prompts": COUNT, "conflicts": COUNT, "warnings": [TEXT, ...]}}. The warnings start with
+ * those about the conflicts. A set that is invalid has only {"error": TEXT}. Logs the warnings that
+ * are not in previous, an earlier result or NULL. Returns a new reference. */
 json_t *tool_sets_inspect(const struct upstream_set *set, const json_t *previous);
 
 #endif

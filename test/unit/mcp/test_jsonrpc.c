@@ -8,9 +8,9 @@
 
 static json_t *parse(const char *text)
 {
-	char reason[RPC_REASON_MAX];
+	AUTO_ERROR error = {0};
 
-	return rpc_parse(text, strlen(text), reason);
+	return rpc_parse(text, strlen(text), &error);
 }
 
 /* Return the reason why text is not a valid JSON-RPC message, or "" if it is valid. */
@@ -60,6 +60,11 @@ static void assert_written_back(const char *text, const char *wanted)
 
 #define ODD "{\"n\": [18446744073709551616,1e400,-0,1.50],\"n\":\"\\ud83d\\u0000\\/\"}"
 
+TEST(repair_that_keeps_the_length_is_used)
+{
+	assert_written_back("{\"result\":\"\xf0\x9f\x98\"}", "{\"result\":\"\xef\xbf\xbd\"}");
+}
+
 TEST(payloads_are_written_back_unchanged)
 {
 	assert_written_back("{\"result\":" ODD "}", NULL);
@@ -81,7 +86,7 @@ TEST(invalid_utf8_from_a_server_is_replaced)
 
 TEST(only_the_envelope_counts_against_the_memory_limit)
 {
-	char reason[RPC_REASON_MAX];
+	AUTO_ERROR error = {0};
 	json_t *value;
 	struct buf b;
 
@@ -91,10 +96,10 @@ TEST(only_the_envelope_counts_against_the_memory_limit)
 		for (int i = 0; i < 5000; i++)
 			buf_printf(&b, "\"%d\":{},", i);
 		buf_printf(&b, "\"z\":0%s}}", nested ? "}" : "");
-		value = rpc_parse(b.base, b.len, reason);
+		value = rpc_parse(b.base, b.len, &error);
 		assert_int_equal(value != NULL, nested);
 		if (!nested)
-			assert_string_equal(reason, RPC_TOO_COMPLEX);
+			assert_int_equal(error.code, ST_LIMIT);
 		json_decref(value);
 		buf_close(&b);
 	}

@@ -25,6 +25,7 @@
 #include "node/cli/cli.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/remote.h"
+#include "node/cli/status.h"
 #include "node/diagnostics.h"
 #include "node/recorder/recorder.h"
 #include "replication/cluster/alarm_kinds.h"
@@ -335,13 +336,21 @@ static bool is_complete(const struct collection *all)
  */
 static bool reveals_weak_cookie(const struct collection *all)
 {
+	const char *word = alarm_label(ALARM_WEAK_COOKIE);
 	struct weak_cookie weak;
 
 	for (size_t i = 0; i < all->n; i++) {
-		const char *status = json_get_str(all->sources[i].files, "status.json");
+		json_auto_t *status =
+		    json_loads(json_get_str(all->sources[i].files, "status.json"), 0, NULL);
+		const json_t *member;
+		size_t k;
 
-		if (strstr(status, alarm_label(ALARM_WEAK_COOKIE)) != NULL)
+		if (cli_status_has_alarm(status, word))
 			return true;
+		json_array_foreach (json_object_get(status, "members"), k, member) {
+			if (cli_status_has_alarm(json_object_get(member, "report"), word))
+				return true;
+		}
 	}
 	/* The flight recorder of a stopped node still has the alarm. */
 	return weak_cookie_find(&all->cli->config.values, &weak) && weak.is_exposed;

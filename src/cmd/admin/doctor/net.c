@@ -23,6 +23,7 @@
 #include "lib/os/lockfile.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
+#include "node/cli/status.h"
 #include "replication/cluster/quorum.h"
 
 enum {
@@ -69,19 +70,31 @@ static double peer_idle_ms(const struct doctor *d, const char *node)
 	return -1;
 }
 
+/* Return true if a member that the local node hears reports that it hears the peer. */
+static bool is_heard_by_another(const json_t *status, const char *node)
+{
+	const json_t *member;
+	const json_t *edge;
+	size_t i;
+	size_t k;
+
+	json_array_foreach (json_object_get(status, "edges"), i, edge) {
+		if (!json_get_bool(edge, "up") || strcmp(json_get_str(edge, "from"), node) != 0)
+			continue;
+		json_array_foreach (json_object_get(status, "members"), k, member) {
+			if (strcmp(json_get_str(member, "name"), json_get_str(edge, "to")) == 0 &&
+			    json_get_bool(member, "heard"))
+				return true;
+		}
+	}
+	return false;
+}
+
 /* Return true if the local node knows from other members that a peer is running. */
 static bool is_up_behind_cut(const struct doctor *d, const char *node)
 {
-	const json_t *alarm;
-	char word[104];
-	size_t i;
-
-	(void)snprintf(word, sizeof word, " %.100s ", node); /* as the alarm abbreviates it */
-	json_array_foreach (json_object_get(d->status, "alarms"), i, alarm) {
-		if (strcmp(json_get_str(alarm, "word"), "link_cut") == 0 &&
-		    strstr(json_get_str(alarm, "text"), word) != NULL)
-			return true;
-	}
+	if (cli_status_has_alarm(d->status, "link_cut") && is_heard_by_another(d->status, node))
+		return true;
 	return strcmp(json_get_str(d->status, "cause"), "link_cut") == 0;
 }
 

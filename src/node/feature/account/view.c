@@ -4,6 +4,7 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "gateway/access/access.h"
 #include "gateway/auth/auth.h"
@@ -85,11 +86,10 @@ static bool may_be_link(const char *word, const char *user)
 }
 
 /* Append text with its URLs as links. user is NULL for the operator's text. Any other text may come
- * from an upstream, so only that user's own links become clickable. A final request ID is left to
- * the caller. */
+ * from an upstream, so only that user's own links become clickable. */
 static void put_linked(struct buf *html, const char *text, const char *user)
 {
-	for (size_t len; *text != '\0' && fnmatch(" (request ID: *)", text, 0) != 0; text += len) {
+	for (size_t len; *text != '\0'; text += len) {
 		char *word;
 
 		len = strcspn(text, " \n()<>\"");
@@ -540,19 +540,19 @@ static void render_servers(struct buf *html, const struct account_view *view)
 
 /* --- Recent failures ------------------------------------------------------------------------- */
 
-/* Clients cannot distinguish a denied name from an unknown one, and neither must this page. */
-static bool is_denied_or_unknown(const struct call_record *record, const char *reason)
+/* During a rolling upgrade, records also come from 0.10.0, which has no "unknown_name". */
+static bool is_unknown_name_of_0_10(const struct call_record *record)
 {
-	static const char *const unknown[] = {"Unknown tool", "Unknown prompt", "Unknown skill",
-	                                      "Resource not found"};
+	return record->outcome == CALL_OUTCOME_INVALID && record->reason != NULL &&
+	       fnmatch("@(Unknown @(tool|prompt|skill)|Resource not found)*", record->reason,
+	               FNM_EXTMATCH) == 0;
+}
 
-	if (record->outcome == CALL_OUTCOME_FORBIDDEN)
-		return true;
-	for (size_t i = 0; reason != NULL && i < sizeof unknown / sizeof unknown[0]; i++) {
-		if (record->outcome == CALL_OUTCOME_INVALID && text_starts_with(reason, unknown[i]))
-			return true;
-	}
-	return false;
+/* Clients cannot distinguish a denied name from an unknown one, and neither must this page. */
+static bool is_denied_or_unknown(const struct call_record *record)
+{
+	return record->outcome == CALL_OUTCOME_FORBIDDEN || record->unknown_name ||
+	       is_unknown_name_of_0_10(record);
 }
 
 /* Return whether the record is about a tool or resource that is known to the user. */
@@ -572,16 +572,14 @@ static bool names_own_target(const struct account_view *view, const struct call_
 	       access_allows(view->gateway, view->caller, &target);
 }
 
-/* Return a new copy of a record's reason without its advice to operators, who alone can change
- * settings. */
-static char *without_operator_advice(const char *reason)
+/* Return a new copy of text without the quotation of the request ID with which it may end. */
+static char *without_request_id(const char *text, const char *request_id)
 {
-	char *copy = xstrdup(reason);
-	char *advice = strstr(copy, "; audit_log_arguments ");
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
+	const char *ending = call_record_quote_id(&b, "", request_id);
+	const size_t len = strlen(text) - MIN(strlen(text), strlen(ending));
 
-	if (advice != NULL)
-		*advice = '\0';
-	return copy;
+	return strcmp(text + len, ending) == 0 ? xstrndup(text, len) : xstrdup(text);
 }
 
 /* Returns false if the record is not shown. */
@@ -594,7 +592,7 @@ static bool render_failure(struct buf *html, const struct account_view *view, co
 
 	if (!call_record_decode(json, &record))
 		return false;
-	hidden = is_denied_or_unknown(&record, reason);
+	hidden = is_denied_or_unknown(&record);
 	if (hidden && record.tool == NULL) /* an unknown endpoint leaves no record */
 		return false;
 	if (hidden)
@@ -606,8 +604,8 @@ static bool render_failure(struct buf *html, const struct account_view *view, co
 	else
 		html_printf(html, "%s", record.method != NULL ? record.method : "Request");
 	html_printf(html, "</b><br>");
-	shown =
-	    without_operator_advice(reason != NULL ? reason : call_outcome_name(record.outcome));
+	shown = without_request_id(reason != NULL ? reason : call_outcome_name(record.outcome),
+	                           record.request_id);
 	put_linked(html, shown, view->caller->identity.user);
 	free(shown);
 	html_printf(html, "<br><small class=\"muted\">");

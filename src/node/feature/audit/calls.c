@@ -56,6 +56,8 @@ static void add_detail(json_t *row, const json_t *json, const struct call_record
 	}
 	if (record->reason != NULL)
 		buf_printf(&text, "; %s", record->reason);
+	if (record->detail != NULL)
+		buf_printf(&text, "; %s", record->detail);
 	if (text.len > 2 && buf_text(&text) != NULL)
 		query_add_cell(row, buf_text(&text) + 2);
 }

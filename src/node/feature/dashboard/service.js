@@ -195,10 +195,11 @@ function failureItem(call) {
 	const target = [call.upstream, call.tool || call.method].filter(Boolean).map(printable).join(" / ");
 	const facts = [`on ${name(call.node)}`, Number.isFinite(call.duration_ms) && `after ${span(call.duration_ms)}`,
 		call.user && `for ${printable(call.user)}`];
+	const reason = [call.reason, call.detail].filter(Boolean).join("; ");
 	return element("li", {}, element("span", { class: "muted" }, clock(call.at)),
 		element("span", { class: call.outcome === "tool_error" ? "warn" : "bad", title: OUTCOMES[call.outcome] }, call.outcome),
 		element("span", { class: "target" }, element("bdi", {}, target), " ", element("small", {}, facts.filter(Boolean).join(" ")),
-			Boolean(call.reason) && [element("br"), element("small", {}, element("bdi", {}, printable(call.reason)))]),
+			Boolean(call.reason) && [element("br"), element("small", {}, element("bdi", {}, printable(reason)))]),
 		element("code", { class: "id" }, printable(call.request_id || "")));
 }
 

@@ -117,10 +117,12 @@ static inline void on_refused(void *arg, const char *node, const char *address, 
 	snprintf(n->refused, sizeof n->refused, "%s %s", node, reason);
 }
 
-static inline void on_waiting(void *arg, const char *node, const char *reason)
+static inline void on_waiting(void *arg, const char *node, enum net_obstacle obstacle,
+                              const char *reason)
 {
 	struct node *n = arg;
 
+	(void)obstacle;
 	snprintf(n->waiting, sizeof n->waiting, "%s %s", node, reason);
 }
 

@@ -51,7 +51,7 @@ static void reject_request(const char *cause)
 	rejection_put(&request, &text, NULL,
 	              &(struct rejection){.http_status = 503, .cause = cause});
 	(void)snprintf(error, sizeof error, "%s", buf_text(&text));
-	free(request.failure);
+	error_clear(&request.failure);
 }
 
 int64_t __wrap_frontend_now_us(const struct frontend *f)

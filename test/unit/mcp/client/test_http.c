@@ -77,8 +77,8 @@ static void send_line(struct fixture *s, const char *line, size_t len)
 	                               .read_only = s->read_only,
 	                               .headers = s->headers,
 	                               .deadline_ms = s->deadline_ms};
-	char reason[RPC_REASON_MAX];
-	json_t *root = rpc_parse(line, len, reason);
+	AUTO_ERROR error = {0};
+	json_t *root = rpc_parse(line, len, &error);
 	const char *violation;
 
 	assert_int_equal(rpc_decode(root, &message.rpc, &violation), ST_OK);
