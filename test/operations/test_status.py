@@ -320,6 +320,7 @@ def test_partial_partition(lab):
         )
     report = " ".join(first.run("erlmcp-admin", "doctor").stdout.split())
     assert "host is up" not in report, report
+    assert f"{third.name} is running, but cannot be reached" in report, report
     wait_until(
         lambda: Metrics(first).value("erlang_cluster_members") == 3,
         60,

@@ -16,7 +16,7 @@
 #include "lib/base/alloc.h"
 #include "lib/net/resolver.h"
 
-#define HOST_NOT_FOUND "host name does not resolve"
+#define UNRESOLVED_HOST "host name does not resolve"
 
 struct net_peer *peer_find(struct net *n, const char *name)
 {
@@ -123,8 +123,8 @@ void peer_attempt_failed(struct net_peer *p, enum net_obstacle obstacle, const c
 
 	if (p->dns_failed && p->addresses.n > 0) {
 		(void)snprintf(p->error, sizeof p->error,
-		               HOST_NOT_FOUND "; at its last known address: %s", reason);
-		reason = HOST_NOT_FOUND;
+		               UNRESOLVED_HOST "; at its last known address: %s", reason);
+		reason = UNRESOLVED_HOST;
 		obstacle = NET_OBSTACLE_HOST_NOT_FOUND;
 	} else {
 		(void)snprintf(p->error, sizeof p->error, "%s", reason);
@@ -292,7 +292,7 @@ static void on_host_resolved(void *arg, const struct address_list *found)
 	if (p->addresses.n > 0)
 		attempt_query_epmd(p);
 	else
-		peer_attempt_failed(p, NET_OBSTACLE_HOST_NOT_FOUND, HOST_NOT_FOUND);
+		peer_attempt_failed(p, NET_OBSTACLE_HOST_NOT_FOUND, UNRESOLVED_HOST);
 }
 
 void peer_refresh_addresses(struct net_peer *p)
