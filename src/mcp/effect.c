@@ -34,23 +34,39 @@ const char *effect_describe(struct buf *b, enum call_effect effect, const char *
 	return buf_text(b) != NULL ? buf_text(b) : "Outcome unknown: out of memory";
 }
 
-static bool contains(const char *text, const char *phrase)
+static const char *const names[] = {[EFFECT_UNKNOWN] = "unknown",
+                                    [EFFECT_UNPROVEN] = "unproven",
+                                    [EFFECT_UNSTATED] = "unstated",
+                                    [EFFECT_NONE] = "none"};
+
+const char *effect_name(enum call_effect effect)
 {
-	return text != NULL && strstr(text, phrase) != NULL;
+	return names[effect];
 }
 
-bool effect_is_admitted(const char *text)
+enum call_effect effect_parse(const char *name)
 {
-	return contains(text, EFFECT_UNKNOWN_PREFIX) || contains(text, "may have taken effect") ||
-	       contains(text, "The call completed") || contains(text, "The call ran");
+	for (enum call_effect effect = EFFECT_UNKNOWN; effect <= EFFECT_NONE; effect++) {
+		if (strcmp(name, names[effect]) == 0)
+			return effect;
+	}
+	return EFFECT_UNKNOWN;
 }
 
-bool effect_is_denied(const char *text)
+enum call_effect effect_read_0_10(const char *body)
 {
-	return contains(text, "did not run") || contains(text, "not executed");
-}
+	static const struct {
+		const char *phrase;
+		enum call_effect effect;
+	} phrases[] = {
+	    {"Outcome unknown: ", EFFECT_UNKNOWN},   {"may have taken effect", EFFECT_UNPROVEN},
+	    {"The call completed", EFFECT_UNPROVEN}, {"The call ran", EFFECT_UNPROVEN},
+	    {". The call did not run", EFFECT_NONE},
+	};
 
-bool effect_is_ruled_out(const char *text)
-{
-	return contains(text, ". The call did not run") && !effect_is_admitted(text);
+	for (size_t i = 0; body != NULL && i < sizeof phrases / sizeof phrases[0]; i++) {
+		if (strstr(body, phrases[i].phrase) != NULL)
+			return phrases[i].effect;
+	}
+	return EFFECT_UNSTATED;
 }

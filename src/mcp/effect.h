@@ -8,8 +8,8 @@
 
 #include "lib/base/buf.h"
 
-/* How the message for EFFECT_UNKNOWN starts. */
-#define EFFECT_UNKNOWN_PREFIX "Outcome unknown: "
+/* The HTTP header in which a node sends the effect_name() that an error's text describes. */
+#define EFFECT_HEADER "Erlmcp-Effect"
 
 /* What is known about a call that has no result. The default is the most cautious value. */
 enum call_effect {
@@ -39,16 +39,15 @@ enum call_effect effect_of_rejected_attempt(enum call_attempt attempt);
 const char *effect_describe(struct buf *b, enum call_effect effect, const char *cause,
                             const char *advice);
 
-/* Return true if text, an error of a node or load balancer, says that its call has or may have run.
- * text may be NULL, and may come from an earlier release. */
-bool effect_is_admitted(const char *text);
+/* Return the static name of an effect, such as "none". */
+const char *effect_name(enum call_effect effect);
 
-/* Return true if text, an error of a node, says that its call or attempt has not run. text may be
- * NULL, and may come from an earlier release. */
-bool effect_is_denied(const char *text);
+/* Return the effect with this name, or EFFECT_UNKNOWN if there is none. A node's EFFECT_NONE covers
+ * a proxy's resends only if that adds X-Forwarded-For (doc/reference/load-balancers.md). */
+enum call_effect effect_parse(const char *name);
 
-/* Return true if text, a node's error or NULL, is the one for EFFECT_NONE. That covers a proxy's
- * resends only if it adds X-Forwarded-For, as doc/reference/load-balancers.md requires. */
-bool effect_is_ruled_out(const char *text);
+/* Return the effect that the body of an HTTP error describes. This is only for nodes of 0.10.0,
+ * which send no EFFECT_HEADER. body may be NULL. */
+enum call_effect effect_read_0_10(const char *body);
 
 #endif

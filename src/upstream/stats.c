@@ -174,6 +174,7 @@ void upstream_get_skipped_stats(const struct upstream_set *set, const char *name
                                 const json_t *skip, struct upstream_stats *stats)
 {
 	*stats = (struct upstream_stats){.state = UPSTREAM_FAILED,
+	                                 .is_skipped = true,
 	                                 .state_age_ms =
 	                                     upstream_set_now_ms(set) - set->file->skipped_ms,
 	                                 .latency.scale = SCALE_CALL};

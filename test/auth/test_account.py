@@ -329,8 +329,8 @@ def test_failures_name_no_setting():
         assert "audit_log_arguments" not in browser.open("/account").text
 
         alice.request("tools/call", name="nothing", arguments={})
-        output = lab.nodes[0].admin("calls", "--json").text
-        records = {record.get("reason"): record for record in map(json.loads, output.splitlines())}
+        calls = json.loads(lab.nodes[0].admin("calls", "--json").text)["calls"]
+        records = {record.get("reason"): record for record in calls}
         assert records["Unknown tool"]["unknown_name"]
         assert "unknown_name" not in records["the tool reported an error"]
         assert "error; audit_log_arguments logs its text" in lab.nodes[0].admin("calls").text

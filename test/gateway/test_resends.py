@@ -121,6 +121,8 @@ class Call:
         assert reply.status == status, reply
         assert reply.text.startswith("Outcome unknown: "), reply
         assert cause in reply.text
+        if status != 200:
+            assert self.response.getheader("Erlmcp-Effect") == "unknown"
 
     def record(self):
         return self.lab.wait_record(request_id=self.response.getheader("X-Request-Id"))
@@ -315,6 +317,7 @@ def test_outage_behind_haproxy():
         for node in lab.nodes[1:]:
             node.kill9()
         wait_until(lambda: "did not run" in call.send("first").text, 60, "the call is denied")
+        assert call.response.getheader("Erlmcp-Effect") == "none"
         assert call.record()["outcome"] == "unavailable"
         wait_until(lambda: "fenced" in call.send("again").text, 60, "the node rejects a resend")
         assert call.record()["outcome"] == "unknown"

@@ -94,6 +94,7 @@ static void on_headers(void *arg, uint64_t request_id, const struct http_client_
 	const struct mcp_http_headers headers = {.status_code = h->code,
 	                                         .content_type = h->type,
 	                                         .session_id = h->session,
+	                                         .effect = h->effect,
 	                                         .location = h->location,
 	                                         .retry_after_ms = h->retry_after_ms};
 

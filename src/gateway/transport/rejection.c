@@ -121,10 +121,11 @@ void rejection_put(struct mcp_request *request, struct buf *text, const json_t *
 static void respond(struct mcp_request *request, const struct rejection *rejection,
                     const char *content_type, const struct buf *body)
 {
-	struct http_field fields[7] = {
+	struct http_field fields[8] = {
 	    {"Access-Control-Allow-Origin", "*"},
-	    {"Access-Control-Expose-Headers", "WWW-Authenticate, X-Request-Id, Retry-After"}};
-	size_t n = 2;
+	    {"Access-Control-Expose-Headers", "WWW-Authenticate, X-Request-Id, Retry-After"},
+	    {EFFECT_HEADER, effect_name(request->effect)}};
+	size_t n = 3;
 	char seconds[16];
 
 	(void)snprintf(seconds, sizeof seconds, "%" PRIu32, rejection->retry_after_s);

@@ -91,37 +91,38 @@ static void send_rpc_error(struct bridge *b, const json_t *id, int code, const c
 	send_to_client(b, buf_view(&text));
 }
 
-/* Fail a request that no node can have started. A node's reason may say so already. */
+/* Fail a request that no node can have started. */
 static void send_not_run(struct bridge *b, const struct request *r, const char *reason)
 {
-	const enum call_effect effect = effect_is_denied(reason) ? EFFECT_UNSTATED : EFFECT_NONE;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	send_rpc_error(b, r->id, RPC_REJECTED, effect_describe(&text, effect, reason, NULL));
+	send_rpc_error(b, r->id, RPC_REJECTED, effect_describe(&text, EFFECT_NONE, reason, NULL));
 }
 
-/* Return the text for a call that may have run, borrowed from `text` or from reason. The reason may
- * quote a node, which knew only of its own attempt. */
-static const char *describe_unknown_outcome(struct buf *text, const char *reason)
+/* Return the text for a call that may have run, borrowed from `text` or from reason. A node that is
+ * quoted knew only of its own attempt. */
+static const char *describe_unknown_outcome(struct buf *text, const struct mcp_http_action *failure,
+                                            const char *reason)
 {
-	const char *quoted = strstr(reason, EFFECT_UNKNOWN_PREFIX);
-
-	if (effect_is_denied(reason))
-		return effect_describe(text, EFFECT_UNKNOWN, "a node rejected the last attempt",
-		                       NULL);
-	return quoted != NULL ? quoted : effect_describe(text, EFFECT_UNKNOWN, reason, NULL);
+	if (!failure->quotes_node)
+		return effect_describe(text, EFFECT_UNKNOWN, reason, NULL);
+	if (failure->node_effect == EFFECT_UNKNOWN)
+		return reason;
+	return effect_describe(text, EFFECT_UNKNOWN, "a node rejected the last attempt", NULL);
 }
 
 /* "Outcome unknown" is sent as a tool result so that the model reads it; a JSON-RPC error would
  * suggest that the call had no effect. */
-static void send_outcome_unknown(struct bridge *b, const struct request *r, const char *reason)
+static void send_outcome_unknown(struct bridge *b, const struct request *r,
+                                 const struct mcp_http_action *failure, const char *reason)
 {
 	AUTO_BUF value = buf_with_limit(SIZE_MAX);
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	json_auto_t *result = NULL;
 
-	result = json_pack("{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
-	                   json_text(describe_unknown_outcome(&text, reason)), "isError", true);
+	result =
+	    json_pack("{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
+	              json_text(describe_unknown_outcome(&text, failure, reason)), "isError", true);
 	if (r->sessionless)
 		(void)json_object_set_new(result, "resultType", json_string("complete"));
 	rpc_put_value(&value, result);
@@ -638,8 +639,9 @@ static void handle_failure(struct bridge *b, const struct mcp_http_action *a)
 	struct request *r = find_by_handle(b, a->request_id);
 	char reason[2 * MCP_HTTP_REASON_MAX];
 
-	if (a->status_code == 0)
-		(void)snprintf(reason, sizeof reason, "%s", a->reason);
+	if (a->status_code == 0 || a->quotes_node)
+		(void)snprintf(reason, sizeof reason, "%s%s", a->reason,
+		               http_error_hint(a->status_code));
 	else
 		(void)snprintf(reason, sizeof reason, "%.300s returned %s%s",
 		               failover_current_url(b->failover), a->reason,
@@ -647,8 +649,8 @@ static void handle_failure(struct bridge *b, const struct mcp_http_action *a)
 	if (r == NULL || r->internal)
 		buf_printf(&b->warnings, "%s\n", reason);
 	else if (r->mutating && !a->not_executed)
-		send_outcome_unknown(b, r, reason);
-	else if (a->not_executed && a->status_code == 0)
+		send_outcome_unknown(b, r, a, reason);
+	else if (a->not_executed && a->status_code == 0 && !a->quotes_node)
 		send_not_run(b, r, reason);
 	else
 		send_rpc_error(b, r->id, RPC_REJECTED, reason);

@@ -224,7 +224,9 @@ static void fail_message(struct mcp_http *h, struct http_message *m, const char 
 	                            .wait_ms = http_message_requested_wait_ms(m)};
 
 	(void)snprintf(a.reason, sizeof a.reason, "%s", reason);
-	if (!h->cluster) /* a node's own message gives the delay */
+	if (h->cluster) /* a node's own message gives the delay */
+		http_message_quote_node(m, &a);
+	else
 		http_message_describe_wait(m, a.reason, sizeof a.reason);
 	if (m->kind == MESSAGE_INITIALIZE && !h->cluster)
 		mcp_http_fail(h, m, reason);
@@ -831,9 +833,10 @@ static void cluster_handle_unknown_session(struct mcp_http *h, struct http_messa
  * pending, for any other response. */
 static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 {
+	const enum call_effect effect = http_message_stated_effect(m);
 	const unsigned code = m->status_code;
 
-	if (effect_is_admitted(buf_text(&m->response_body))) /* a proxy may have resent it */
+	if (effect == EFFECT_UNKNOWN || effect == EFFECT_UNPROVEN) /* a proxy may have resent it */
 		m->maybe_started = true;
 	if (code == 404 && m->session != 0) {
 		cluster_handle_unknown_session(h, m);
@@ -841,7 +844,7 @@ static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 	}
 	if (code == 502 || code == 503 || code == 504) {
 		/* A proxy, or a node that is fenced in mid-call, returns these after dispatch. */
-		m->maybe_started |= !effect_is_ruled_out(buf_text(&m->response_body));
+		m->maybe_started |= effect != EFFECT_NONE;
 	} else if (code / 100 != 2 && code != 429 && m->id != NULL &&
 	           http_message_has_event_id(m)) {
 		/* The remaining events no longer exist, so the stream cannot be resumed. */
@@ -1189,6 +1192,9 @@ void mcp_http_on_headers(struct mcp_http *h, int64_t now_ms, uint64_t http_id,
 		return;
 	m->status_code = headers->status_code;
 	m->names_login = headers->names_login;
+	m->has_effect = headers->effect != NULL && headers->effect[0] != '\0';
+	if (m->has_effect)
+		m->effect = effect_parse(headers->effect);
 	m->retry_after_ms = m->status_code >= 400 ? headers->retry_after_ms : 0;
 	m->is_sse = m->status_code == 200 &&
 	            strncasecmp(headers->content_type, events, sizeof events - 1) == 0;

@@ -25,6 +25,7 @@
 #include "lib/base/cursor.h"
 #include "lib/base/status.h"
 #include "mcp/client/message.h"
+#include "mcp/effect.h"
 #include "telemetry/audit/redact.h"
 
 struct mcp_http;
@@ -123,6 +124,10 @@ struct mcp_http_action {
 	bool not_executed;      /* the server did not start executing the request */
 	int64_t wait_ms;        /* with a failure: the delay that the server asks for, or 0 */
 	char reason[MCP_HTTP_REASON_MAX];
+	/* The reason is a node's own message, and ends with what the node knows of its attempt:
+	 * node_effect, which is EFFECT_NONE or EFFECT_UNKNOWN. */
+	bool quotes_node;
+	enum call_effect node_effect;
 	/* Identifies the HTTP request in calls to mcp_http_on_*(). */
 	uint64_t http_id;
 	const char *method; /* HTTP method */
@@ -151,6 +156,7 @@ struct mcp_http_headers {
 	const char *content_type;
 	const char *session_id;
 	const char *location;
+	const char *effect;     /* EFFECT_HEADER of a cluster node; may be NULL */
 	bool names_login;       /* WWW-Authenticate has resource_metadata (RFC 9728, 5.1) */
 	int64_t retry_after_ms; /* the delay in Retry-After, or 0 */
 };

@@ -10,6 +10,7 @@
 #include "lib/base/backoff.h"
 #include "lib/base/json_text.h"
 #include "mcp/client/client.h"
+#include "mcp/client/http.h"
 #include "mcp/client/http_errors.h"
 #include "mcp/footprint.h"
 #include "mcp/headers.h"
@@ -131,6 +132,31 @@ bool http_message_may_have_run(const struct http_message *m)
 const char *http_message_attempt_mark(const struct http_message *m)
 {
 	return http_message_may_have_run(m) ? "again" : "direct";
+}
+
+enum call_effect http_message_stated_effect(struct http_message *m)
+{
+	return m->has_effect ? m->effect : effect_read_0_10(buf_text(&m->response_body));
+}
+
+void http_message_quote_node(struct http_message *m, struct mcp_http_action *failure)
+{
+	const enum call_effect effect = http_message_stated_effect(m);
+	json_auto_t *body = NULL;
+	const char *text;
+
+	if (m->response_body.len == 0 || (effect != EFFECT_NONE && effect != EFFECT_UNKNOWN))
+		return;
+	body = rpc_parse_trusted(m->response_body.base, m->response_body.len, NULL);
+	text = json_opt_str(json_object_get(body, "error"), "message");
+	if (body == NULL && m->status_code == 409) /* the node could not read the request's ID */
+		text = buf_text(&m->response_body);
+	if (text == NULL)
+		return;
+	(void)snprintf(failure->reason, sizeof failure->reason, "%.*s", (int)strcspn(text, "\n"),
+	               text);
+	failure->quotes_node = true;
+	failure->node_effect = effect;
 }
 
 void http_message_describe_giving_up(const struct http_message *m, bool cluster, bool started,

@@ -12,9 +12,11 @@
 #include "lib/base/queue.h"
 #include "mcp/client/message.h"
 #include "mcp/client/session_check.h"
+#include "mcp/effect.h"
 #include "mcp/sse_parser.h"
 
 struct mcp_client;
+struct mcp_http_action;
 
 enum {
 	SSE_RETRY_DEFAULT_MS = 1000, /* reconnect delay if the stream has no SSE retry field */
@@ -76,6 +78,8 @@ struct http_message {
 	int64_t done_ms;          /* when it was answered or canceled */
 	int64_t retry_after_ms;   /* Retry-After of an error response, or 0 */
 	unsigned status_code;     /* 0 until the response headers arrive */
+	enum call_effect effect;  /* from the response headers, if has_effect is set */
+	bool has_effect;
 	bool is_sse;
 	bool names_login; /* see struct mcp_http_headers */
 	bool redirected;  /* the request must be repeated at the new URL */
@@ -124,6 +128,13 @@ bool http_message_may_have_run(const struct http_message *m);
 
 /* Return the Erlmcp-Attempt of the next attempt. See doc/reference/load-balancers.md. */
 const char *http_message_attempt_mark(const struct http_message *m);
+
+/* Return the effect that a cluster's latest error response to `m` states. */
+enum call_effect http_message_stated_effect(struct http_message *m);
+
+/* If that response has a node's message which states whether the call has run, make it the reason
+ * of `failure`. */
+void http_message_quote_node(struct http_message *m, struct mcp_http_action *failure);
 
 /* Store in ret, which has `size` bytes, why no further attempt is made. `started` says whether one
  * may have run. If a cluster's last response gives a cause, that is used. */

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
-#include "lib/base/text.h"
 #include "upstream/upstream.h"
 
 json_t *rollout_select(const struct upstream_stats *upstreams, size_t n, const char *optional)
@@ -28,14 +27,13 @@ static bool has_text(const json_t *object, const char *key, const char *text)
  * than a node that has skipped it. */
 static bool works_on(const struct rollout_peer *peer, const struct upstream_stats *own)
 {
-	const bool skipped = text_starts_with(own->check_error, "skipped: ");
 	const json_t *upstream;
 	size_t i;
 
 	json_array_foreach (peer->upstreams, i, upstream) {
 		if (has_text(upstream, "name", own->name))
 			return json_get_bool(upstream, "working") ||
-			       (skipped && !has_text(upstream, "state", "failed"));
+			       (own->is_skipped && !has_text(upstream, "state", "failed"));
 	}
 	return false;
 }

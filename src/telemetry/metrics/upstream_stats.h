@@ -98,6 +98,7 @@ struct upstream_stats {
 	int64_t list_failing_ms; /* for how long a vital list has been failing, or 0. That is the
 	                            tools, or any list if there are no tools. */
 	char last_error[256];    /* empty if the upstream has never failed */
+	bool is_skipped;         /* its entry is invalid on this node */
 	enum upstream_check check;
 	char check_error[256]; /* why the check failed; never quotes a client's instance */
 	char last_stderr[256]; /* most recent output on standard error */

@@ -212,6 +212,7 @@ static void deliver_headers(const struct http_client_ops *ops, const struct http
 	    .type = get_response_header(t, "Content-Type"),
 	    .session = get_response_header(t, "Mcp-Session-Id"),
 	    .location = get_response_header(t, "Location"),
+	    .effect = get_response_header(t, "Erlmcp-Effect"),
 	    .server = get_response_header(t, "Server"),
 	    .challenge = join_challenges(t, &challenges),
 	    .retry_after_ms = get_retry_after_ms(t),

@@ -33,6 +33,7 @@ struct http_client_head {
 	const char *session;   /* Mcp-Session-Id */
 	const char *location;  /* Location */
 	const char *server;    /* Server */
+	const char *effect;    /* Erlmcp-Effect */
 	const char *challenge; /* all WWW-Authenticate headers, joined with commas */
 	/* The delay that Retry-After asks for in seconds or as a date, at most a day; or 0. */
 	int64_t retry_after_ms;

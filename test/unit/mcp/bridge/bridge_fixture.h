@@ -28,6 +28,7 @@
 
 /* A bridge under test, with its virtual clock and the actions it has produced. */
 struct fixture {
+	const char *effect; /* sent with each response; NULL for a node of 0.10.0 */
 	struct bridge *b;
 	int64_t now_ms;
 	struct buf trace;      /* actions since the last drain_trace(), excluding probes */
@@ -110,6 +111,7 @@ static inline void respond_headers(struct fixture *f, uint64_t request_id, unsig
 	const struct mcp_http_headers h = {.status_code = code,
 	                                   .content_type = streams ? "text/event-stream" : "",
 	                                   .session_id = "s1",
+	                                   .effect = f->effect,
 	                                   .location = ""};
 
 	bridge_on_headers(f->b, f->now_ms, request_id, &h);

@@ -186,6 +186,39 @@ TEST(rejection_in_an_outage_is_not_an_attempt)
 	}
 }
 
+TEST(header_decides_the_effect_whatever_the_words)
+{
+	static const struct {
+		const char *effect;
+		const char *body;
+		bool may_have_run;
+		const char *want;
+	} cases[] = {
+	    {"none", RPC_ERROR("\"nothing happened\""), false, "\"message\":\"nothing happened\""},
+	    {"none", RPC_ERROR("\"no tool Outcome unknown: x\""), false, "\"message\":\"no tool"},
+	    {"unknown", RPC_ERROR("\"who knows\""), true, "\"text\":\"who knows\""},
+	    {"unstated", RPC_ERROR("\"x. The call did not run\""), true, "\"Outcome unknown: "},
+	    {"unproven", RPC_ERROR("\"fenced\""), true, "\"Outcome unknown: fenced"},
+	    {"of a later release", RPC_ERROR("\"fenced\""), true, "\"isError\":true"},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		struct fixture f;
+
+		(void)open_session(&f);
+		client_send(&f, CALL("7", "t"));
+		(void)drain_trace(&f);
+		f.effect = cases[i].effect;
+		respond(&f, f.last_request, 503, cases[i].body);
+		assert_string_equal(drain_trace(&f), "POST b once\n");
+		assert_int_equal(has_header(&f, "Erlmcp-Attempt: again\n"), cases[i].may_have_run);
+		respond(&f, f.last_request, 503, cases[i].body);
+		bridge_on_input_eof(f.b, f.now_ms, false);
+		assert_non_null(strstr(drain_trace(&f), cases[i].want));
+		teardown(&f);
+	}
+}
+
 TEST(mutating_call_is_not_resent_after_its_stream_cannot_be_resumed)
 {
 	struct fixture f;

@@ -510,7 +510,11 @@ TEST(legacy_session_is_lost_if_its_endpoint_rejects_a_ping)
 TEST(missing_login_is_named)
 {
 	const struct mcp_http_config config = {.url = "http://a/mcp", .anonymous = true};
-	const struct mcp_http_headers challenge = {401, "", "", "", true, 0};
+	const struct mcp_http_headers challenge = {.status_code = 401,
+	                                           .content_type = "",
+	                                           .session_id = "",
+	                                           .location = "",
+	                                           .names_login = true};
 	struct fixture s;
 
 	fixture_open(&s, MCP_HTTP_AUTO);
