@@ -39,19 +39,16 @@ int config_find_env(const char *name)
 static void report_invalid_value(struct config *c, const struct config_key *key,
                                  const char *location, const char *text, const char *reason)
 {
-	char remedy[160];
-
-	if (key->default_value != NULL && key->default_value[0] != '\0')
-		config_snprintf(remedy, sizeof remedy,
-		                "correct it, or remove it for the default %s", key->default_value);
-	else
-		config_snprintf(remedy, sizeof remedy, "correct it, or remove it for the default");
 	if (key->secret)
-		config_report(c, DIAGNOSTIC_ERROR, "%s (%s): %s; %s", key->name, location, reason,
-		              remedy);
+		config_report(c, DIAGNOSTIC_ERROR, "%s (%s): %s", key->name, location, reason);
 	else
-		config_report(c, DIAGNOSTIC_ERROR, "%s = \"%.128s\" (%s): %s; %s", key->name, text,
-		              location, reason, remedy);
+		config_report(c, DIAGNOSTIC_ERROR, "%s = \"%.128s\" (%s): %s", key->name, text,
+		              location, reason);
+	if (key->default_value != NULL && key->default_value[0] != '\0')
+		config_report_fix(c, "correct it, or remove it for the default %s",
+		                  key->default_value);
+	else
+		config_report_fix(c, "correct it, or remove it for the default");
 }
 
 static void set_origin(struct config *c, size_t k, enum config_source source, const char *location)
@@ -140,13 +137,14 @@ static void resolve_node_name(const struct config_input *in, struct config *c)
 		                v->node_name[0] == '\0' ? "erlmcp" : v->node_name, host);
 		if (v->node_name[0] == '\0')
 			mark_derived(c, v->node_name, "this machine's name");
-		if (config_is_node_name(name, &reason))
+		if (config_is_node_name(name, &reason)) {
 			memcpy(v->node_name, name, strlen(name) + 1);
-		else
+		} else {
 			config_report(c, DIAGNOSTIC_ERROR,
-			              "node_name = \"%s\", derived from the host name, %s; set "
-			              "ERLMCP_NODE_NAME",
-			              name, reason);
+			              "node_name = \"%s\", derived from the host name, %s", name,
+			              reason);
+			config_report_fix(c, "set ERLMCP_NODE_NAME");
+		}
 	}
 	v->short_names =
 	    strchr(v->node_name, '@') != NULL && strpbrk(strchr(v->node_name, '@'), ".:") == NULL;
@@ -171,8 +169,9 @@ static void resolve_members(struct config *c)
 	if (!includes_self && v->n_seeds == MEMBERS_MAX) {
 		config_report(c, DIAGNOSTIC_ERROR,
 		              "seed_nodes lists %d nodes besides this one (%s), but a cluster has "
-		              "at most %d members; remove one",
+		              "at most %d members",
 		              MEMBERS_MAX, v->node_name, MEMBERS_MAX);
+		config_report_fix(c, "remove one");
 		return;
 	}
 	if (!includes_self)
@@ -358,8 +357,11 @@ enum status config_load(const struct config_input *in, struct config *ret)
 
 void config_close(struct config *c)
 {
-	for (size_t i = 0; i < c->n_diagnostics; i++)
+	for (size_t i = 0; i < c->n_diagnostics; i++) {
+		error_clear(&c->diagnostics[i].error);
+		free(c->diagnostics[i].file);
 		free(c->diagnostics[i].text);
+	}
 	explicit_bzero(c->values.cookie, sizeof c->values.cookie);
 	explicit_bzero(c->values.previous_cookie, sizeof c->values.previous_cookie);
 	c->n_diagnostics = 0;

@@ -17,6 +17,7 @@
 
 #include "config/limits.h"
 #include "lib/base/buf.h"
+#include "lib/base/error.h"
 #include "lib/base/status.h"
 #include "replication/cluster/limits.h"
 
@@ -191,10 +192,21 @@ bool config_get_bool(const struct node_config *values, const char *name);
 /* Severity of a configuration diagnostic. Only an error makes config_load() fail. */
 enum config_severity { DIAGNOSTIC_NOTE, DIAGNOSTIC_WARNING, DIAGNOSTIC_ERROR };
 
-/* An error, warning or note produced while loading the configuration. */
+/* An error, warning or note produced while loading the configuration. config_close() frees it. */
 struct config_diagnostic {
 	enum config_severity severity;
-	char *text; /* single line, freed by config_close() */
+	struct error error; /* its path is the key in sys.config, if any */
+	char *file;         /* the sys.config or vm.args that it concerns, or NULL */
+	char *text;         /* all of that as a single line */
+};
+
+/* The part of sys.config or vm.args that is being read. The strings are borrowed. */
+struct config_place {
+	const char *file; /* NULL while neither is being read */
+	unsigned line;    /* 0 if it is not known */
+	unsigned column;
+	const char *key;    /* in sys.config, or NULL */
+	bool is_in_message; /* the text of a diagnostic need not begin with the place */
 };
 
 /* The source and location that supplied a setting's value. */
@@ -237,7 +249,8 @@ struct config {
 	struct config_origin origins[CONFIG_KEYS_MAX]; /* indexed like config_keys */
 	struct config_diagnostic diagnostics[CONFIG_DIAGNOSTICS_MAX];
 	size_t n_diagnostics;
-	size_t n_dropped; /* diagnostics that could not be stored */
+	struct config_place place; /* of the diagnostics that are added now */
+	size_t n_dropped;          /* diagnostics that could not be stored */
 	size_t n_errors;
 	bool bad_options; /* at least one error concerns the command line */
 };
@@ -279,6 +292,8 @@ bool config_quorum_warning(const struct node_config *values, char *ret, size_t c
  * not stored. */
 void config_report(struct config *c, enum config_severity severity, const char *fmt, ...)
     PRINTF(3, 4);
+/* Set the fix of the latest diagnostic, which must not have one. */
+void config_report_fix(struct config *c, const char *fmt, ...) PRINTF(2, 3);
 
 /* Return the display name of a configuration source, such as "command line", as a static string. */
 const char *config_source_name(enum config_source source);

@@ -89,11 +89,9 @@ static void read_cookie(struct config *c, const char *path, const struct stat *i
 	} else {
 		len = strcspn((const char *)file.base, "\r\n");
 		if (len == 0 || len >= CONFIG_COOKIE_MAX) {
-			config_report(
-			    c, DIAGNOSTIC_ERROR,
-			    "%s must hold one line of 1 to 255 characters; write one, or set "
-			    "ERLANG_COOKIE",
-			    path);
+			config_report(c, DIAGNOSTIC_ERROR,
+			              "%s must hold one line of 1 to 255 characters", path);
+			config_report_fix(c, "write one, or set ERLANG_COOKIE");
 		} else {
 			memcpy(c->values.cookie, file.base, len);
 			c->values.cookie[len] = '\0';
@@ -118,7 +116,8 @@ void config_load_cookie(const struct config_input *in, struct config *c)
 	if (home == NULL) {
 		config_report(c, in->create_cookie ? DIAGNOSTIC_ERROR : DIAGNOSTIC_NOTE,
 		              "no cookie is configured and there is no home directory for "
-		              ".erlang.cookie; set ERLANG_COOKIE");
+		              ".erlang.cookie");
+		config_report_fix(c, "set ERLANG_COOKIE");
 		return;
 	}
 	config_snprintf(path, sizeof path, "%s/.erlang.cookie", home);
@@ -135,10 +134,10 @@ void config_load_cookie(const struct config_input *in, struct config *c)
 		              "one, or set ERLANG_COOKIE",
 		              path);
 	} else {
-		config_report(
-		    c, DIAGNOSTIC_ERROR,
-		    "no cookie is configured and %s cannot be created: %s; set ERLANG_COOKIE", path,
-		    strerror(errno));
+		config_report(c, DIAGNOSTIC_ERROR,
+		              "no cookie is configured and %s cannot be created: %s", path,
+		              strerror(errno));
+		config_report_fix(c, "set ERLANG_COOKIE");
 	}
 }
 

@@ -29,16 +29,13 @@ void config_locate_file(struct config *c, const char *root, const char *name,
 	if (stat(versioned, &theirs) != 0)
 		return;
 	if (stat(ret, &ours) != 0) {
-		config_report(c, DIAGNOSTIC_WARNING,
-		              "%s belongs to this version only; move it to %s so that it survives "
-		              "upgrades",
-		              versioned, ret);
+		config_report(c, DIAGNOSTIC_WARNING, "%s belongs to this version only", versioned);
+		config_report_fix(c, "move it to %s so that it survives upgrades", ret);
 		memcpy(ret, versioned, sizeof versioned);
 	} else if (ours.st_dev != theirs.st_dev || ours.st_ino != theirs.st_ino) {
 		/* Ignoring either file could drop a setting that restricts access. */
-		config_report(c, DIAGNOSTIC_ERROR,
-		              "%s is a second copy of %s; move its settings there and delete it",
-		              versioned, ret);
+		config_report(c, DIAGNOSTIC_ERROR, "%s is a second copy of %s", versioned, ret);
+		config_report_fix(c, "move its settings there and delete it");
 	}
 }
 
@@ -100,9 +97,9 @@ static void report_unknown_setting(struct sys_config_parser *s, const char *app,
 	/* Erlang has many kernel parameters that mean nothing here. */
 	if (kernel)
 		severity = suggestion == NULL ? DIAGNOSTIC_NOTE : DIAGNOSTIC_WARNING;
-	config_report(s->c, severity, "%s: {%s,[{%s,...}]} is not used here%s%s%s", s->path, app,
-	              name, suggestion == NULL ? "" : "; did you mean ",
-	              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
+	config_report(s->c, severity, "{%s,[{%s,...}]} is not used here", app, name);
+	if (suggestion != NULL)
+		config_report_fix(s->c, "did you mean %s?", suggestion);
 }
 
 static void parse_setting(struct sys_config_parser *s, const char *app, const struct term *pair)
@@ -117,14 +114,15 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 	    term_type(term_element(pair, 0)) != TERM_ATOM) {
 		config_report(
 		    s->c, DIAGNOSTIC_ERROR,
-		    "%s: an entry of {%s,[...]} is not a {key,Value} pair such as {quorum_size,3}",
-		    s->path, app);
+		    "an entry of {%s,[...]} is not a {key,Value} pair such as {quorum_size,3}",
+		    app);
 		return;
 	}
 	name = term_atom_text(term_element(pair, 0));
 	config_snprintf(location, sizeof location, "%s {%s,[{%s,...}]}", s->path, app, name);
 	append_value(term_element(pair, 1), &text);
 	k = kernel ? find_kernel_key(name) : config_find_key(name, strlen(name));
+	s->c->place = (struct config_place){.file = s->path, .key = name, .is_in_message = k >= 0};
 	if (k < 0) {
 		report_unknown_setting(s, app, name, kernel);
 	} else if (buf_status(&text) == ST_OK && buf_text(&text) != NULL) {
@@ -133,6 +131,7 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 		config_report(s->c, DIAGNOSTIC_ERROR, "%s: the value is longer than %d bytes",
 		              location, CONFIG_TEXT_MAX);
 	}
+	s->c->place = (struct config_place){.file = s->path};
 }
 
 static void parse_application(struct sys_config_parser *s, const struct term *t)
@@ -143,15 +142,13 @@ static void parse_application(struct sys_config_parser *s, const struct term *t)
 	if (term_type(t) != TERM_TUPLE || term_tuple_size(t) != 2 ||
 	    term_type(term_element(t, 0)) != TERM_ATOM || term_length(term_element(t, 1)) < 0) {
 		config_report(s->c, DIAGNOSTIC_ERROR,
-		              "%s: each entry must have the form {application,[{key,Value}]}, as "
-		              "in [{erlmcp,[{quorum_size,3}]}].",
-		              s->path);
+		              "each entry must have the form {application,[{key,Value}]}, as "
+		              "in [{erlmcp,[{quorum_size,3}]}].");
 		return;
 	}
 	app = term_atom_text(term_element(t, 0));
 	if (strcmp(app, "erlmcp") != 0 && strcmp(app, "kernel") != 0) {
-		config_report(s->c, DIAGNOSTIC_NOTE, "%s: settings of %s are not used", s->path,
-		              app);
+		config_report(s->c, DIAGNOSTIC_NOTE, "settings of %s are not used", app);
 		return;
 	}
 	for (pairs = term_element(t, 1); term_type(pairs) == TERM_CONS; pairs = term_tail(pairs))
@@ -170,15 +167,15 @@ static enum status parse_sys_config(struct sys_config_parser *s, const struct bu
 	if (st == ST_NOMEM)
 		return st;
 	if (st != ST_OK) {
-		config_report(s->c, DIAGNOSTIC_ERROR, "%s:%u:%u: %s", s->path, line, column,
-		              message);
+		s->c->place =
+		    (struct config_place){.file = s->path, .line = line, .column = column};
+		config_report(s->c, DIAGNOSTIC_ERROR, "%s", message);
 		return ST_OK;
 	}
 	if (term_length(list) != 1 || term_length(term_head(list)) < 0) {
 		config_report(s->c, DIAGNOSTIC_ERROR,
-		              "%s: must hold one list that ends with a dot: "
-		              "[{erlmcp,[{quorum_size,3}]}].",
-		              s->path);
+		              "must hold one list that ends with a dot: "
+		              "[{erlmcp,[{quorum_size,3}]}].");
 		return ST_OK;
 	}
 	for (list = term_head(list); term_type(list) == TERM_CONS; list = term_tail(list))
@@ -204,7 +201,9 @@ enum status config_from_sys_config(const struct config_input *in, struct config 
 	arena_init(&s.arena, SYS_CONFIG_MEMORY);
 	st = text_file_read(path, &file, &cause);
 	if (st == ST_OK) {
+		c->place.file = path;
 		st = parse_sys_config(&s, &file);
+		c->place = (struct config_place){0};
 	} else if (st != ST_NOMEM && (st != ST_NOT_FOUND || in->sys_config != NULL)) {
 		config_report(c, DIAGNOSTIC_ERROR, "%s cannot be read: %s", path, cause);
 		st = ST_OK;
@@ -240,11 +239,12 @@ static void report_unknown_variable(struct config *c, const char *entry)
 	if (!config_is_unknown_variable(name, equals + 1))
 		return;
 	suggestion = config_nearest_env(name);
-	config_report(c, DIAGNOSTIC_ERROR, "unknown environment variable %s%s%s%s", name,
-	              suggestion == NULL ? "; remove or rename it, because ERLMCP_ is reserved for "
-	                                   "the settings in `erlmcp config --help`"
-	                                 : "; did you mean ",
-	              suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
+	config_report(c, DIAGNOSTIC_ERROR, "unknown environment variable %s", name);
+	if (suggestion != NULL)
+		config_report_fix(c, "did you mean %s?", suggestion);
+	else
+		config_report_fix(c, "remove or rename it, because ERLMCP_ is reserved for the "
+		                     "settings in `erlmcp config --help`");
 }
 
 static void apply_variable(const struct config_input *in, struct config *c, size_t k)
@@ -346,15 +346,15 @@ static void report_unknown_option(struct config *c, const char *word)
 	char spelling[64];
 
 	if (strcmp(word, "nodes") == 0) {
-		config_report(c, DIAGNOSTIC_ERROR,
-		              "option --nodes must follow `erlmcp serve`; to form a permanent "
-		              "cluster, start each node with --seed-nodes");
+		config_report(c, DIAGNOSTIC_ERROR, "option --nodes must follow `erlmcp serve`");
+		config_report_fix(c,
+		                  "to form a permanent cluster, start each node with --seed-nodes");
 	} else if (!config_nearest_option(word, spelling, sizeof spelling)) {
-		config_report(c, DIAGNOSTIC_ERROR,
-		              "unknown option --%s; see `erlmcp config --help`", word);
+		config_report(c, DIAGNOSTIC_ERROR, "unknown option --%s", word);
+		config_report_fix(c, "see `erlmcp config --help`");
 	} else {
-		config_report(c, DIAGNOSTIC_ERROR, "unknown option --%s; did you mean --%s?", word,
-		              spelling);
+		config_report(c, DIAGNOSTIC_ERROR, "unknown option --%s", word);
+		config_report_fix(c, "did you mean --%s?", spelling);
 	}
 }
 
@@ -383,8 +383,9 @@ static void set_option(struct config *c, const char *name, size_t len, const cha
 		config_report(
 		    c, DIAGNOSTIC_ERROR,
 		    "option --%s: a secret does not belong on the command line, where every "
-		    "user can read it; set %s in the environment instead",
-		    word, config_keys[k].env);
+		    "user can read it",
+		    word);
+		config_report_fix(c, "set %s in the environment instead", config_keys[k].env);
 	} else if (value == NULL) {
 		config_report(c, DIAGNOSTIC_ERROR, "option --%s needs a value: --%s VALUE", word,
 		              word);

@@ -130,12 +130,12 @@ static void derive_unset(struct config *c)
 
 static void report_violation(struct config *c, const struct timing_rule *rule)
 {
-	config_report(c, DIAGNOSTIC_ERROR,
-	              "%s. %s is %u (%s) and %s is %u (%s); change or remove one of them",
-	              rule->message, rule->lower, *value_of(c, rule->lower),
+	config_report(c, DIAGNOSTIC_ERROR, "%s. %s is %u (%s) and %s is %u (%s)", rule->message,
+	              rule->lower, *value_of(c, rule->lower),
 	              config_origin_text(&c->origins[key_index(rule->lower)]), rule->upper,
 	              *value_of(c, rule->upper),
 	              config_origin_text(&c->origins[key_index(rule->upper)]));
+	config_report_fix(c, "change or remove one of them");
 }
 
 void config_resolve_timing(struct config *c)

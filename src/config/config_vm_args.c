@@ -111,8 +111,19 @@ static void PRINTF(4, 5)
 	va_start(args, fmt);
 	(void)vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
-	config_report(r->c, severity, "%s:%u:%u: %s", r->path, word_at(r, pos)->line,
-	              word_at(r, pos)->column, text);
+	r->c->place = (struct config_place){
+	    .file = r->path, .line = word_at(r, pos)->line, .column = word_at(r, pos)->column};
+	config_report(r->c, severity, "%s", text);
+	r->c->place = (struct config_place){0};
+}
+
+/* Complete the report of an unknown name. suggestion may be NULL. */
+static void suggest(struct reader *r, const char *suggestion, const char *otherwise)
+{
+	if (suggestion != NULL)
+		config_report_fix(r->c, "did you mean %s?", suggestion);
+	else if (otherwise != NULL)
+		config_report_fix(r->c, "%s", otherwise);
 }
 
 static void set_key(struct reader *r, int k, size_t pos, const char *text)
@@ -127,7 +138,10 @@ static void set_key(struct reader *r, int k, size_t pos, const char *text)
 	r->set[k] = true;
 	config_snprintf(where, sizeof where, "%s:%u:%u", r->path, word_at(r, pos)->line,
 	                word_at(r, pos)->column);
+	r->c->place = (struct config_place){
+	    .file = r->path, .line = word_at(r, pos)->line, .is_in_message = true};
 	config_set(r->c, (size_t)k, SOURCE_VM_ARGS, where, text);
+	r->c->place = (struct config_place){0};
 }
 
 /* Return true if the flag has exactly one value. Otherwise report an error and return false. */
@@ -143,8 +157,9 @@ static bool require_one_value(struct reader *r, size_t pos, size_t end)
 		report_at(
 		    r, DIAGNOSTIC_ERROR, pos + 2,
 		    "unexpected extra value \"%.64s\" for %s: a line must start with a flag such "
-		    "as -name, or with # if it is a comment; quote values that contain spaces",
+		    "as -name, or with # if it is a comment",
 		    word_at(r, pos + 2)->text, word_at(r, pos)->text);
+		config_report_fix(r->c, "quote values that contain spaces");
 		return false;
 	}
 	return true;
@@ -181,8 +196,8 @@ static void handle_sname(struct reader *r, size_t pos, size_t end)
 		config_snprintf(name, sizeof name, "%.255s@%s", given, host);
 	} else if (strchr(strchr(given, '@'), '.') != NULL) {
 		report_at(r, DIAGNOSTIC_ERROR, pos + 1,
-		          "-sname %s: a short name's host part has no dot; use -name for this one",
-		          given);
+		          "-sname %s: a short name's host part has no dot", given);
+		config_report_fix(r->c, "use -name for this one");
 		return;
 	}
 	set_key(r, config_find_key("node_name", 9), pos + 1, name);
@@ -210,11 +225,8 @@ static void handle_env(struct reader *r, size_t pos, size_t end)
 	if (k >= 0) {
 		set_key(r, k, pos + 2, word_at(r, pos + 2)->text);
 	} else if (config_is_unknown_variable(name, word_at(r, pos + 2)->text)) {
-		const char *suggestion = config_nearest_env(name);
-
-		report_at(r, DIAGNOSTIC_ERROR, pos, "-env %s is unknown%s%s%s", name,
-		          suggestion == NULL ? "; see `erlmcp config --help`" : "; did you mean ",
-		          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
+		report_at(r, DIAGNOSTIC_ERROR, pos, "-env %s is unknown", name);
+		suggest(r, config_nearest_env(name), "see `erlmcp config --help`");
 	} else {
 		report_at(r, DIAGNOSTIC_NOTE, pos, "-env %s is ignored", name);
 	}
@@ -240,9 +252,9 @@ static void handle_kernel_param(struct reader *r, size_t pos)
 		}
 	}
 	suggestion = config_nearest_kernel(name);
-	report_at(r, DIAGNOSTIC_WARNING, pos, "-kernel %s is unknown%s%s%s", name,
-	          suggestion == NULL ? " and is ignored" : "; did you mean ",
-	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
+	report_at(r, DIAGNOSTIC_WARNING, pos, "-kernel %s is unknown%s", name,
+	          suggestion == NULL ? " and is ignored" : "");
+	suggest(r, suggestion, NULL);
 }
 
 static void handle_erlmcp_param(struct reader *r, size_t pos)
@@ -256,10 +268,8 @@ static void handle_erlmcp_param(struct reader *r, size_t pos)
 		return;
 	}
 	suggestion = config_nearest_key(name);
-	report_at(r, DIAGNOSTIC_ERROR, pos, "-erlmcp %s is unknown%s%s%s", name,
-	          suggestion == NULL ? "; `erlmcp config --help` lists all keys"
-	                             : "; did you mean ",
-	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
+	report_at(r, DIAGNOSTIC_ERROR, pos, "-erlmcp %s is unknown", name);
+	suggest(r, suggestion, "`erlmcp config --help` lists all keys");
 }
 
 static void handle_pairs(struct reader *r, size_t pos, size_t end,
@@ -356,9 +366,9 @@ static void dispatch_flag(struct reader *r, size_t pos, size_t end)
 		return;
 	}
 	suggestion = spelling_nearest(name, flag_name, N_FLAGS + N_IGNORED_FLAGS);
-	report_at(r, DIAGNOSTIC_WARNING, pos, "flag %.64s is unknown%s%s%s", name,
-	          suggestion == NULL ? " and is ignored" : "; did you mean ",
-	          suggestion == NULL ? "" : suggestion, suggestion == NULL ? "" : "?");
+	report_at(r, DIAGNOSTIC_WARNING, pos, "flag %.64s is unknown%s", name,
+	          suggestion == NULL ? " and is ignored" : "");
+	suggest(r, suggestion, NULL);
 }
 
 static enum status parse_and_apply(struct reader *r, const struct buf *file)
@@ -372,8 +382,10 @@ static enum status parse_and_apply(struct reader *r, const struct buf *file)
 		for (size_t i = 0; i < r->args.n; i = vmargs_next_flag(&r->args, i))
 			dispatch_flag(r, i, vmargs_next_flag(&r->args, i));
 	} else if (st != ST_NOMEM) {
-		config_report(r->c, DIAGNOSTIC_ERROR, "%s:%u:%u: %s", r->path, error.line,
-		              error.column, error.message);
+		r->c->place = (struct config_place){
+		    .file = r->path, .line = error.line, .column = error.column};
+		config_report(r->c, DIAGNOSTIC_ERROR, "%s", error.message);
+		r->c->place = (struct config_place){0};
 		st = ST_OK;
 	}
 	return st;

@@ -1,8 +1,6 @@
 #include "node/config_check.h"
 
-#include <regex.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "config/config.h"
@@ -23,10 +21,10 @@
 #include "upstream/check.h"
 #include "upstream/config/pins.h"
 #include "upstream/document.h"
+#include "upstream/provider/jsonc.h"
 #include "upstream/signed_identity.h"
 
-_Static_assert((int)UPSTREAM_REASON_MAX <= (int)CONFIG_MESSAGE_MAX &&
-                   (int)TLS_ERROR_MAX <= (int)CONFIG_MESSAGE_MAX,
+_Static_assert((int)TLS_ERROR_MAX <= (int)CONFIG_MESSAGE_MAX,
                "loaders write their messages to buffers of this size");
 
 /* --- Settings -------------------------------------------------------------------------------- */
@@ -54,54 +52,34 @@ static unsigned find_sys_config_line(const char *path, const char *key)
 	return 0;
 }
 
-/* Diagnostics give their position as "FILE:LINE:COLUMN" or "FILE {APPLICATION,[{KEY,...}]}", either
- * at the start or in parentheses. */
-static void add_diagnostic(json_t *list, const regex_t *position, const struct config_diagnostic *d)
+static void add_diagnostic(json_t *list, const struct config_diagnostic *d)
 {
-	struct config_problems p = {.list = list,
-	                            .suggestion = "`erlmcp config --help` describes every setting"};
-	const char *text = d->text;
-	char file[CONFIG_PATH_MAX];
-	char key[CONFIG_LABEL_MAX];
-	unsigned line = 0;
-	regmatch_t m[6];
+	const struct config_problems p = {.list = list,
+	                                  .file = d->file,
+	                                  .suggestion =
+	                                      "`erlmcp config --help` describes every setting"};
+	const char *key = json_string_value(json_array_get(d->error.path, 0));
+	struct error error = d->error;
 
-	if (regexec(position, text, 6, m, 0) == 0) {
-		(void)snprintf(file, sizeof file, "%.*s", m[2].rm_eo - m[2].rm_so,
-		               text + m[2].rm_so);
-		p.file = file;
-	}
-	if (p.file != NULL && m[4].rm_so >= 0) {
-		line = (unsigned)strtoul(text + m[4].rm_so, NULL, 10);
-		if (m[2].rm_so == 0)
-			text += m[0].rm_eo + (regoff_t)strspn(text + m[0].rm_eo, ": ");
-	} else if (p.file != NULL) {
-		(void)snprintf(key, sizeof key, "%.*s", m[5].rm_eo - m[5].rm_so, text + m[5].rm_so);
-		line = find_sys_config_line(file, key);
-	}
-	config_problems_add(&p, d->severity == DIAGNOSTIC_ERROR ? PROBLEM_ERROR : PROBLEM_WARNING,
-	                    line, text);
+	if (key != NULL)
+		error.line = find_sys_config_line(d->file, key);
+	config_problems_add_error(
+	    &p, d->severity == DIAGNOSTIC_ERROR ? PROBLEM_ERROR : PROBLEM_WARNING, &error);
 }
 
-static bool check_settings(json_t *list, const struct config *c)
+static void check_settings(json_t *list, const struct config *c)
 {
 	const struct config_problems p = {.list = list};
-	regex_t position;
 
-	if (regcomp(&position,
-	            "(^|[(])([^(:\"=]+)(:([0-9]+):[0-9]+|:? [{][a-z]+,[[][{]([^,]+),[.][.][.])",
-	            REG_EXTENDED) != 0)
-		return false;
 	for (size_t i = 0; i < c->n_diagnostics; i++) {
 		if (c->diagnostics[i].severity != DIAGNOSTIC_NOTE)
-			add_diagnostic(list, &position, &c->diagnostics[i]);
+			add_diagnostic(list, &c->diagnostics[i]);
 	}
-	regfree(&position);
+
 	if (c->n_dropped > 0)
 		config_problems_add(&p, c->n_errors > 0 ? PROBLEM_ERROR : PROBLEM_WARNING, 0,
 		                    "the settings have more problems than can be listed; fix these "
 		                    "and check again");
-	return true;
 }
 
 /* name is that of a boolean or text setting. */
@@ -180,82 +158,14 @@ static void check_election_limit(json_t *list, const struct config *c)
 
 /* --- Upstreams ------------------------------------------------------------------------------- */
 
-struct checked_file {
-	struct config_problems problems;
-	struct upstream_set *set;
-	const char *name;
-	struct config_entry entry;
-	json_t *logged; /* set of messages, since an entry can be loaded several times */
-	const struct http_guard *guard; /* NULL unless upstreams are to be contacted */
-};
-
-static void on_upstream_log(void *arg, enum upstream_log_level level, const char *text)
+/* Return a new reference to the document in the servers file, or NULL. */
+static json_t *read_servers_file(const char *path, struct error_list *errors)
 {
-	const struct checked_file *u = arg;
-	struct config_problems p = u->problems;
+	json_t *document = jsonc_read_file(path, errors);
 
-	(void)level;
-	if (json_object_get(u->logged, text) != NULL)
-		return;
-	(void)json_object_set_new_nocheck(u->logged, text, json_true());
-	p.suggestion = "remove it, unless an MCP client that shares the file needs it";
-	config_problems_add(&p, PROBLEM_WARNING, config_problems_locate(&p, &u->entry, text), text);
-}
-
-static enum status load_upstream(void *arg, json_t *value, char *message)
-{
-	const struct checked_file *u = arg;
-
-	return upstream_check_entry(u->set, u->name, value, message);
-}
-
-static void check_upstream_entries(struct checked_file *u, bool file_is_parsed)
-{
-	json_auto_t *section = upstream_check_entries_path(u->set);
-
-	json_object_foreach (upstream_check_entries(u->set), u->name, u->entry.value) {
-		json_auto_t *path = json_copy(section);
-
-		(void)json_array_append_new(path, json_string(u->name));
-		u->entry.label = u->name;
-		u->entry.path = path;
-		if (file_is_parsed)
-			upstream_check_usable(u->set, u->name, u->guard);
-		else
-			config_problems_check_entry(&u->problems, &u->entry);
-	}
-}
-
-static void check_tool_sets(const struct checked_file *u)
-{
-	struct config_problems problems = u->problems;
-	char message[CONFIG_MESSAGE_MAX + CONFIG_LABEL_MAX];
-	char reason[UPSTREAM_REASON_MAX];
-	json_t *definition;
-	const char *name;
-
-	problems.suggestion = "see doc/guides/tool-sets.md";
-	json_object_foreach (upstream_check_tool_sets(u->set), name, definition) {
-		json_auto_t *path = NULL;
-
-		if (upstream_check_tool_set(u->set, name, definition, reason) == ST_OK)
-			continue;
-		path = json_pack("[s, s]", "toolSets", name);
-		(void)snprintf(message, sizeof message, "tool set %.64s: %s", name, reason);
-		config_problems_add(&problems, PROBLEM_ERROR,
-		                    config_problems_locate(
-		                        &problems,
-		                        &(struct config_entry){.path = path, .value = definition},
-		                        reason),
-		                    message);
-	}
-}
-
-static bool has_error(const json_t *list, size_t from)
-{
-	while (from < json_array_size(list) && !config_problem_is_error(json_array_get(list, from)))
-		from++;
-	return from < json_array_size(list);
+	(void)json_object_del(document, BASE_REVISION_KEY);
+	pins_read_files(document, path, errors);
+	return document;
 }
 
 void config_check_servers(json_t *list, const struct node_config *c, json_t *document,
@@ -266,43 +176,28 @@ void config_check_servers(json_t *list, const struct node_config *c, json_t *doc
 	const bool checks_logins =
 	    online && is_set(c, "account_url") &&
 	    address_ranges_parse(config_get_text(c, "fetch_allowed_networks"), &guard.allowed);
-	struct checked_file u = {
-	    .problems = {list, "mcp_servers_file", label, "see doc/reference/servers.md"},
-	    .entry = {.load = load_upstream, .arg = &u},
-	    .logged = json_object(),
-	    .guard = checks_logins ? &guard : NULL};
+	struct config_problems problems = {list, "mcp_servers_file", label,
+	                                   "see doc/reference/servers.md"};
 	struct upstream_set_options options = {.local = c->local,
 	                                       .has_sign_in = is_set(c, "account_url"),
 	                                       .default_state = c->default_state};
-	const struct upstream_set_ops ops = {.arg = &u, .log = on_upstream_log};
-	char message[CONFIG_MESSAGE_MAX] = "out of memory";
-	const size_t before = json_array_size(list);
-	char unused[CONFIG_MESSAGE_MAX];
-	json_auto_t *top = json_array();
+	AUTO_ERROR_LIST errors = {0};
+	AUTO_ERROR_LIST warnings = {0};
+	json_auto_t *servers = document != NULL ? json_incref(document)
+	                                        : read_servers_file(c->mcp_servers_file, &errors);
 
 	sandbox_options_init(c, &options.sandbox);
-	u.set = upstream_check_open(c->mcp_servers_file, document, &options, &ops, message);
-	if (u.set != NULL)
-		check_upstream_entries(&u, false);
-	/* Further warnings concern the top level. */
-	u.entry.path = top;
-	u.entry.value = document != NULL
-	                    ? json_incref(document)
-	                    : pins_load_servers_file(c->mcp_servers_file, unused, sizeof unused);
-	if (u.set == NULL || upstream_check_file(u.set, !has_error(list, before), message) != ST_OK)
-		config_problems_add_for_file(&u.problems, message);
-	if (document == NULL)
-		exposure_check_file(list, c, u.entry.value);
-	if (signed_identity_issuer(c) == NULL && upstream_document_needs_signing(u.entry.value))
-		config_problems_add(&u.problems, PROBLEM_ERROR, 0, IDENTITY_TOKEN_SETTINGS_MESSAGE);
-	json_decref(u.entry.value);
-	if (u.set != NULL) {
-		check_upstream_entries(&u, true);
-		check_tool_sets(&u);
-	}
-	upstream_set_free(u.set);
+	if (servers != NULL)
+		upstream_check_document(c->mcp_servers_file, servers, &options,
+		                        checks_logins ? &guard : NULL, &errors, &warnings);
 	json_decref(options.sandbox.protected_paths);
-	json_decref(u.logged);
+	config_problems_add_errors(&problems, &errors);
+	if (signed_identity_issuer(c) == NULL && upstream_document_needs_signing(servers))
+		config_problems_add(&problems, PROBLEM_ERROR, 0, IDENTITY_TOKEN_SETTINGS_MESSAGE);
+	problems.suggestion = "remove it, unless an MCP client that shares the file needs it";
+	config_problems_add_warnings(&problems, &warnings);
+	if (document == NULL)
+		exposure_check_file(list, c, servers);
 }
 
 /* --- Other files ----------------------------------------------------------------------------- */
@@ -347,17 +242,14 @@ json_t *config_check(const struct config *config, bool online)
 {
 	json_t *list = json_array();
 	json_auto_t *files = config_check_files(&config->values, online);
-	const bool ok = check_settings(list, config);
 
+	check_settings(list, config);
 	(void)json_array_extend(list, files);
 	check_remote_access(list, &config->values);
 	check_cookie_strength(list, &config->values);
 	check_quorum_size(list, &config->values);
 	check_election_limit(list, config);
-	if (ok)
-		return list;
-	json_decref(list);
-	return NULL;
+	return list;
 }
 
 bool config_problem_is_error(const json_t *problem)

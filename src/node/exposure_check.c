@@ -8,11 +8,12 @@
 #include "node/feature/problems.h"
 #include "node/sandbox_options.h"
 #include "upstream/check.h"
-#include "upstream/config/config.h"
 #include "upstream/config/http.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/document.h"
+
+#define LITERALS_FIX "use ${VARIABLES} or set secrets_key_file"
 
 static bool has_secrets_key(const struct node_config *config)
 {
@@ -28,8 +29,7 @@ static bool warn_about_secrets(const struct config_problems *problems, json_t *s
 
 	for (size_t i = 0; i < json_array_size(places); i++) {
 		(void)snprintf(message, sizeof message,
-		               "%.512s is a literal value that may be a secret, %s; use "
-		               "${VARIABLES} or set secrets_key_file",
+		               "%.512s is a literal value that may be a secret, %s",
 		               json_string_value(json_array_get(places, i)), consequence);
 		config_problems_add(problems, PROBLEM_WARNING, 0, message);
 	}
@@ -45,7 +45,7 @@ static bool warn_about_secrets_in_file(const struct config_problems *problems, j
 void exposure_check_file(json_t *list, const struct node_config *config, json_t *servers)
 {
 	const struct config_problems problems = {list, "mcp_servers_file", config->mcp_servers_file,
-	                                         NULL};
+	                                         LITERALS_FIX};
 
 	/* A single node can follow its file for good. */
 	if (config->quorum_size == 1 || has_secrets_key(config))
@@ -54,32 +54,23 @@ void exposure_check_file(json_t *list, const struct node_config *config, json_t 
 	    upstream_document_has_literals(servers))
 		config_problems_add(
 		    &problems, PROBLEM_WARNING, 0,
-		    "literal values keep this file from becoming the first revision "
-		    "by itself; use ${VARIABLES} or set secrets_key_file");
+		    "literal values keep this file from becoming the first revision by itself");
 }
 
 /* A service can have its own mount of /proc, so the node's counts, and not that of this command. */
 static void check_arguments(const struct config_problems *problems,
                             const struct node_config *config, json_t *servers)
 {
-	const struct upstream_set_ops ops = {.log = upstream_discard_log};
 	struct upstream_set_options options = {.local = config->local,
 	                                       .default_state = config->default_state};
-	char reason[UPSTREAM_REASON_MAX];
-	struct upstream_set *set;
-	const char *name;
-	json_t *entry;
+	AUTO_ERROR_LIST errors = {0};
 	pid_t node;
 
 	if (lockfile_holder(config->data_dir, &node) != ST_OK)
 		node = 0;
 	sandbox_options_init(config, &options.sandbox);
-	set = upstream_check_open(config->mcp_servers_file, servers, &options, &ops, reason);
-	json_object_foreach (upstream_config_entries(servers), name, entry) {
-		if (upstream_check_arguments(set, name, node, reason) != ST_OK)
-			config_problems_add(problems, PROBLEM_ERROR, 0, reason);
-	}
-	upstream_set_free(set);
+	upstream_check_arguments(config->mcp_servers_file, servers, NULL, &options, node, &errors);
+	config_problems_add_errors(problems, &errors);
 	json_decref(options.sandbox.protected_paths);
 }
 
@@ -87,7 +78,8 @@ void exposure_check_in_force(json_t *list, const struct node_config *config, jso
                              const char *revision)
 {
 	const struct config_problems problems = {
-	    list, "mcp_servers_file", revision != NULL ? revision : config->mcp_servers_file, NULL};
+	    list, "mcp_servers_file", revision != NULL ? revision : config->mcp_servers_file,
+	    LITERALS_FIX};
 
 	if (!json_is_object(servers))
 		return;
@@ -118,7 +110,11 @@ static bool may_hide_descriptions(const json_t *entry)
 
 void exposure_check_shared_pins(json_t *list, const struct node_config *config, json_t *servers)
 {
-	const struct config_problems problems = {.list = list, .setting = "mcp_servers_file"};
+	const struct config_problems problems = {
+	    .list = list,
+	    .setting = "mcp_servers_file",
+	    .suggestion = "run `erlmcp-admin pin` after the upgrade, or set \"shareDescriptions\": "
+	                  "true in \"oauth\""};
 	char message[CONFIG_MESSAGE_MAX];
 	const char *name;
 	json_t *entry;
@@ -131,8 +127,7 @@ void exposure_check_shared_pins(json_t *list, const struct node_config *config, 
 		(void)snprintf(
 		    message, sizeof message,
 		    "upstream \"%.128s\": if users log in there, its shared tools will lose "
-		    "their descriptions and differ from its pins; run `erlmcp-admin pin` "
-		    "after the upgrade, or set \"shareDescriptions\": true in \"oauth\"",
+		    "their descriptions and differ from its pins",
 		    name);
 		config_problems_add(&problems, PROBLEM_WARNING, 0, message);
 	}

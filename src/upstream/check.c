@@ -11,9 +11,11 @@
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/file.h"
+#include "upstream/config/findings.h"
 #include "upstream/config/grants.h"
 #include "upstream/config/http.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/secret_mask.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
@@ -22,81 +24,48 @@
 #include "upstream/package/recipe.h"
 #include "upstream/process/path_warnings.h"
 
-enum { WARNINGS_MAX = 1000 };
-
-static bool assign_or_load(struct upstream_file *file, json_t *document,
-                           char reason[UPSTREAM_REASON_MAX])
+static void add_logged_warning(void *file, enum upstream_log_level level, const char *text)
 {
-	if (document == NULL)
-		return upstream_file_load(file, reason) == ST_OK;
-	upstream_file_assign(file, document);
-	return true;
+	(void)level;
+	error_add(((struct upstream_file *)file)->warnings, NULL, "%s", text);
 }
 
-struct upstream_set *upstream_check_open(const char *path, json_t *document,
-                                         const struct upstream_set_options *options,
-                                         const struct upstream_set_ops *ops,
-                                         char reason[UPSTREAM_REASON_MAX])
+/* Return a set that only holds the document, for upstream_set_free(). */
+static struct upstream_set *open_set(const char *path, json_t *document,
+                                     const struct upstream_set_options *options,
+                                     struct error_list *warnings)
 {
 	struct upstream_set *set = xcalloc(1, sizeof *set);
 
 	set->options = *options;
 	json_incref(options->sandbox.protected_paths);
-	set->ops = *ops;
 	queue_init(&set->upstreams);
 	queue_init(&set->trials);
 	set->file = upstream_file_new(set, path);
-	if (assign_or_load(set->file, document, reason))
-		return set;
-	upstream_set_free(set);
-	return NULL;
+	set->file->warnings = warnings;
+	set->ops = (struct upstream_set_ops){.arg = set->file, .log = add_logged_warning};
+	upstream_file_assign(set->file, document);
+	upstream_config_index_names(set->file);
+	return set;
 }
 
-json_t *upstream_check_entries(const struct upstream_set *set)
+/* Warn about what the valid entries do to each other. */
+static void check_usable_entries(struct upstream_file *file, const struct http_guard *guard)
 {
-	return upstream_config_entries(set->file->json);
-}
+	struct error_list *warnings = file->warnings;
+	json_auto_t *writers = json_object();
 
-json_t *upstream_check_entries_path(const struct upstream_set *set)
-{
-	const char *key;
-	json_t *value;
+	QUEUE_EACH (const struct upstream_config, config, &file->configs, link)
+		grants_index_writers(config, writers);
+	QUEUE_EACH (const struct upstream_config, config, &file->configs, link) {
+		AUTO_ERROR_LIST found = {0};
 
-	json_object_foreach (set->file->json, key, value) {
-		if (value == upstream_config_entries(set->file->json))
-			return json_pack("[s]", key);
-	}
-	return json_pack("[s, s]", "mcp", "servers");
-}
-
-enum status upstream_check_file(struct upstream_set *set, bool require_usable,
-                                char reason[UPSTREAM_REASON_MAX])
-{
-	enum status st = require_usable ? upstream_file_parse(set->file, reason)
-	                                : upstream_config_check_top_level(set->file->path,
-	                                                                  set->file->json, reason);
-
-	if (st == ST_OK && !require_usable)
-		upstream_config_log_ignored(set->file->json, &set->ops);
-	return st == ST_OK ? upstream_file_require_usable(set->file, reason) : st;
-}
-
-void upstream_check_usable(const struct upstream_set *set, const char *name,
-                           const struct http_guard *guard)
-{
-	const struct queue *configs = &set->file->configs;
-
-	for (struct queue *pos = configs->next; pos != configs; pos = pos->next) {
-		const struct upstream_config *config =
-		    CONTAINER_OF(pos, struct upstream_config, link);
-
-		if (strcmp(config->name, name) != 0)
-			continue;
-		for (struct queue *other = configs->next; other != configs; other = other->next)
-			grants_check_replaceable(config,
-			                         CONTAINER_OF(other, struct upstream_config, link));
+		file->warnings = &found;
+		grants_check_replaceable(config, writers);
 		if (guard != NULL && config->allows_login)
 			upstream_check_login(config, guard);
+		file->warnings = warnings;
+		upstream_config_add_for_entry(warnings, file->json, config->name, NULL, &found);
 	}
 }
 
@@ -111,143 +80,220 @@ static void check_package_version(const struct upstream_set *set,
 	    !package_command_parse(config->argv, &command))
 		return;
 	if (config->cwd != NULL && !config->has_own_cwd)
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
-		    "a project's file implies \"cwd\", so each user installs a copy of the "
-		    "package; copy the file to a path such as /etc/erlmcp/servers.json, or set "
-		    "\"install\" to false");
+		upstream_config_warn(config, UPSTREAM_LOG_WARNING, "command",
+		                     "copy the file to a path such as /etc/erlmcp/servers.json, or "
+		                     "set \"install\" to false",
+		                     "a project's file implies \"cwd\", so each user installs a "
+		                     "copy of the package");
 	may_have_token = strstr(command.requirement, "://") != NULL;
 	/* To npm, a version with fewer than three parts is a range. */
 	if (fnmatch(command.manager == PACKAGE_NPM ? "?*@+([0-9]).+([0-9]).[0-9]*"
 	                                           : "*@(@|==)[0-9]*([!*])",
 	            command.requirement, FNM_EXTMATCH) != 0)
-		upstream_log(config, UPSTREAM_LOG_WARNING, "%.128s has no exact version, %s",
-		             may_have_token ? "its package" : command.requirement,
-		             is_shared
-		                 ? "and each node keeps the one that it installs first; pin a "
-		                   "version, or update it with `erlmcp-admin upstreams update`"
-		                 : "so users and nodes may run different ones; pin a version");
+		upstream_config_warn(
+		    config, UPSTREAM_LOG_WARNING, "args",
+		    is_shared ? "pin a version, or update it with `erlmcp-admin upstreams update`"
+		              : "pin a version",
+		    "%.128s has no exact version, %s",
+		    may_have_token ? "its package" : command.requirement,
+		    is_shared ? "and each node keeps the one that it installs first"
+		              : "so users and nodes may run different ones");
 }
 
-enum status upstream_check_entry(struct upstream_set *set, const char *name, json_t *entry,
-                                 char reason[UPSTREAM_REASON_MAX])
+static void check_process(const struct upstream_set *set, const struct upstream_config *config,
+                          const struct error_list *errors)
 {
-	char exposure[UPSTREAM_REASON_MAX];
-	struct upstream_config *config;
-	const char *error;
-	enum status st;
+	static const char *const needed[] = {"command", "args", "cwd", "sandbox"};
+	AUTO_ERROR_LIST exposure = {0};
 
-	if (upstream_config_is_disabled(entry))
-		return ST_OK;
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
-	st = upstream_config_parse(set->file, name, entry, &config, reason);
-	if (st != ST_OK)
-		return st == ST_REFUSED ? ST_OK : st;
-	if (arguments_check_exposure(config, 0, exposure) != SECRET_ABSENT)
-		upstream_log(config, UPSTREAM_LOG_WARNING, "%s", exposure);
+	for (size_t i = 0; i < sizeof needed / sizeof needed[0]; i++) {
+		if (error_list_concerns(errors, needed[i]))
+			return;
+	}
+	if (arguments_check_exposure(config, 0, &exposure) != SECRET_ABSENT)
+		error_add_all(set->file->warnings, config->name, &exposure);
 	grants_check_arguments(config);
 	grants_check_services(config);
 	check_package_version(set, config);
-	upstream_warn_ambiguous_oauth(config);
-	user_values_check_files(config);
-	error = config->credentials == NULL ? NULL
-	                                    : credentials_check_token_file(config->credentials, 1);
-	if (config->login_problem != NULL) {
-		st = upstream_config_error(reason, config->login_problem, "");
-	} else if (error != NULL) {
-		(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"tokenFile\": %.512s", error);
-		st = ST_NOT_FOUND;
-	} else if (config->credentials != NULL &&
-	           (error = credentials_check_certificate(config->credentials, 1)) != NULL) {
-		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", error);
-		st = ST_NOT_FOUND;
-	}
-	upstream_config_free(config);
-	return st;
 }
 
-enum status upstream_check_arguments(struct upstream_set *set, const char *name, pid_t node,
-                                     char reason[UPSTREAM_REASON_MAX])
+static void check_credential_files(struct credentials *credentials, struct error_list *errors)
 {
-	json_t *entry = json_object_get(upstream_check_entries(set), name);
-	char cause[UPSTREAM_REASON_MAX];
-	struct upstream_config *config;
-	bool is_exposed;
+	char message[UPSTREAM_REASON_MAX];
+	const char *problem = NULL;
 
-	if (upstream_config_is_disabled(entry) ||
-	    upstream_config_parse(set->file, name, entry, &config, cause) != ST_OK)
-		return ST_OK;
-	is_exposed = arguments_check_exposure(config, node, cause) == SECRET_RECOGNIZED;
-	upstream_config_free(config);
-	if (!is_exposed)
-		return ST_OK;
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "upstream \"%.128s\": %.512s", name, cause);
-	return ST_INVALID;
+	if (!error_list_concerns(errors, "tokenFile"))
+		problem = credentials_check_token_file(credentials, 1);
+	if (problem != NULL) {
+		(void)snprintf(message, sizeof message, "\"tokenFile\": %.512s", problem);
+		upstream_config_add_missing(errors, "tokenFile", message);
+	}
+	if (error_list_concerns(errors, "clientCertFile") ||
+	    error_list_concerns(errors, "clientKeyFile"))
+		return;
+	problem = credentials_check_certificate(credentials, 1);
+	if (problem != NULL)
+		upstream_config_add_missing(errors, "clientCertFile", problem);
+}
+
+/* errors must be empty. An entry that a node could use is added to the file's configs. */
+static void check_entry(struct upstream_set *set, const char *name, json_t *entry,
+                        struct error_list *errors)
+{
+	struct upstream_file *file = set->file;
+	struct error_list *warnings = file->warnings;
+	AUTO_ERROR_LIST found = {0};
+	struct upstream_config *config;
+	bool is_usable;
+
+	if (upstream_config_is_disabled(entry) && !secret_mask_occurs(entry))
+		return;
+	file->warnings = &found;
+	config = upstream_config_parse(file, name, entry, errors);
+	is_usable = errors->n == 0;
+	if (config->argv[0] != NULL && errors->status != ST_TIMEOUT)
+		check_process(set, config, errors);
+	upstream_warn_ambiguous_oauth(config);
+	user_values_check_files(config);
+	if (config->login_problem != NULL)
+		error_add(errors, "oauth", "%s", config->login_problem);
+	if (config->credentials != NULL && errors->status != ST_TIMEOUT)
+		check_credential_files(config->credentials, errors);
+	file->warnings = warnings;
+	upstream_config_add_for_entry(warnings, file->json, name, NULL, &found);
+	if (is_usable)
+		queue_push(&file->configs, &config->link);
+	else
+		upstream_config_free(config);
+}
+
+static void check_entries(struct upstream_set *set, struct error_list *errors)
+{
+	json_t *document = set->file->json;
+	AUTO_ERROR_LIST exclusions = {0};
+	const char *name;
+	json_t *entry;
+
+	json_object_foreach (upstream_config_entries(document), name, entry) {
+		AUTO_ERROR_LIST found = {0};
+
+		check_entry(set, name, entry, &found);
+		upstream_config_add_for_entry(found.status == ST_REFUSED ? &exclusions : errors,
+		                              document, name, name, &found);
+	}
+	/* As in upstream_file_require_usable(). */
+	if (errors->n == 0 && exclusions.n > 0 && queue_empty(&set->file->configs))
+		error_add_copy(errors, NULL, &exclusions.items[0]);
+}
+
+static void check_tool_sets(const struct upstream_file *file, struct error_list *errors)
+{
+	char label[UPSTREAM_NAME_MAX];
+	json_t *definition;
+	const char *name;
+	ERRORS_IN_MEMBER(errors, TOOL_SETS_KEY);
+
+	json_object_foreach (json_object_get(file->json, TOOL_SETS_KEY), name, definition) {
+		AUTO_ERROR_LIST found = {0};
+		ERRORS_IN_MEMBER(errors, name);
+
+		tool_set_check(file, name, definition, &found);
+		for (size_t i = 0; i < found.n; i++) {
+			if (found.items[i].fix == NULL)
+				error_set_fix(&found.items[i], "see doc/guides/tool-sets.md");
+		}
+		(void)snprintf(label, sizeof label, "tool set %.64s", name);
+		error_add_all(errors, label, &found);
+	}
+}
+
+void upstream_check_document(const char *path, json_t *document,
+                             const struct upstream_set_options *options,
+                             const struct http_guard *guard, struct error_list *errors,
+                             struct error_list *warnings)
+{
+	struct upstream_set *set = open_set(path, document, options, warnings);
+
+	upstream_config_check_top_level(document, errors);
+	if (upstream_config_entries(document) != NULL) {
+		check_entries(set, errors);
+		check_tool_sets(set->file, errors);
+		check_usable_entries(set->file, guard);
+		upstream_config_find_ignored(document, warnings);
+	}
+	upstream_set_free(set);
+}
+
+void upstream_check_arguments(const char *path, json_t *document, const json_t *in_force,
+                              const struct upstream_set_options *options, pid_t node,
+                              struct error_list *errors)
+{
+	AUTO_ERROR_LIST ignored = {0};
+	struct upstream_set *set = open_set(path, document, options, &ignored);
+	char label[2 * UPSTREAM_NAME_MAX];
+	const char *name;
+	json_t *entry;
+
+	json_object_foreach (upstream_config_entries(document), name, entry) {
+		AUTO_ERROR_LIST found = {0};
+		struct upstream_config *config;
+
+		if (upstream_config_is_disabled(entry) ||
+		    upstream_document_same_entry(in_force, document, name))
+			continue;
+		config = upstream_config_parse(set->file, name, entry, &found);
+		(void)snprintf(label, sizeof label, "upstream \"%.128s\"", name);
+		if (found.n == 0 &&
+		    arguments_check_exposure(config, node, &found) == SECRET_RECOGNIZED)
+			upstream_config_add_for_entry(errors, document, name, label, &found);
+		upstream_config_free(config);
+	}
+	upstream_set_free(set);
 }
 
 enum status upstream_check_new_arguments(const struct upstream_set *served, json_t *document,
                                          const json_t *in_force, char reason[UPSTREAM_REASON_MAX])
 {
-	const struct upstream_set_ops ops = {.log = upstream_discard_log};
-	struct upstream_set *set =
-	    upstream_check_open(served->file->path, document, &served->options, &ops, reason);
-	enum status st = ST_OK;
-	const char *name;
-	json_t *entry;
+	AUTO_ERROR_LIST errors = {0};
 
-	json_object_foreach (upstream_config_entries(document), name, entry) {
-		if (st == ST_OK && !upstream_document_same_entry(in_force, document, name))
-			st = upstream_check_arguments(set, name, 0, reason);
-	}
-	upstream_set_free(set);
-	return st;
-}
-
-json_t *upstream_check_tool_sets(const struct upstream_set *set)
-{
-	return json_object_get(set->file->json, TOOL_SETS_KEY);
-}
-
-enum status upstream_check_tool_set(const struct upstream_set *set, const char *name,
-                                    json_t *definition, char reason[UPSTREAM_REASON_MAX])
-{
-	return tool_set_check(set->file, name, definition, reason);
-}
-
-/* Each entry is parsed twice. */
-static void collect_warning(void *warnings, enum upstream_log_level level, const char *text)
-{
-	(void)level;
-	if (json_array_size(warnings) < WARNINGS_MAX && !json_has_str(warnings, text))
-		(void)json_array_append_new(warnings, json_text(text));
+	upstream_check_arguments(served->file->path, document, in_force, &served->options, 0,
+	                         &errors);
+	return error_list_format(&errors, NULL, reason, UPSTREAM_REASON_MAX);
 }
 
 json_t *upstream_check_warnings(const struct upstream_set *served, json_t *document, bool check_all)
 {
-	json_t *warnings = json_array();
-	const struct upstream_set_ops ops = {.arg = warnings, .log = collect_warning};
-	char reason[UPSTREAM_REASON_MAX];
+	AUTO_ERROR_LIST warnings = {0};
 	struct upstream_set *set =
-	    upstream_check_open(served->file->path, document, &served->options, &ops, reason);
+	    open_set(served->file->path, document, &served->options, &warnings);
+	char cause[UPSTREAM_REASON_MAX];
+	char text[2 * UPSTREAM_REASON_MAX];
+	json_t *texts = json_array();
 	const char *name;
 	json_t *entry;
 
-	if (set != NULL && upstream_check_file(set, true, reason) == ST_OK) {
-		json_object_foreach (upstream_check_entries(set), name, entry) {
-			char message[UPSTREAM_REASON_MAX];
+	upstream_config_find_ignored(document, &warnings);
+	json_object_foreach (upstream_config_entries(document), name, entry) {
+		AUTO_ERROR_LIST errors = {0};
 
-			/* A trial tolerates some missing variables and files. */
-			if (upstream_check_entry(set, name, entry, reason) != ST_OK) {
-				(void)upstream_file_reject(set->file, name, reason, message);
-				collect_warning(warnings, UPSTREAM_LOG_WARNING, message);
-			}
-			upstream_check_usable(set, name, NULL);
-		}
-		path_warnings_check_secrets(served, set->file);
-		path_warnings_check_storage(served, set->file, check_all);
+		/* A trial tolerates some missing variables and files. */
+		check_entry(set, name, entry, &errors);
+		if (errors.n == 0 || errors.status == ST_REFUSED)
+			continue;
+		error_list_format(&errors, NULL, cause, sizeof cause);
+		upstream_file_reject(set->file, name, cause, text);
+		error_add(&warnings, NULL, "%s", text);
 	}
+	check_usable_entries(set->file, NULL);
+	path_warnings_check_secrets(served, set->file);
+	path_warnings_check_storage(served, set->file, check_all);
 	upstream_set_free(set);
-	return warnings;
+	for (size_t i = 0; i < warnings.n; i++) {
+		error_format(&warnings.items[i], ERROR_FOR_OPERATOR, text, sizeof text);
+		if (!json_has_str(texts, text))
+			(void)json_array_append_new(texts, json_text(text));
+	}
+	return texts;
 }
 
 json_t *upstream_check_unusable_grants(const struct upstream_set *served)

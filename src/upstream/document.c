@@ -19,7 +19,6 @@ enum status upstream_document_check(json_t *document, char reason[UPSTREAM_REASO
 	const char *name;
 	json_t *value;
 
-	file->checks_syntax = true;
 	upstream_file_assign(file, document);
 	st = upstream_file_parse(file, reason);
 	json_object_foreach (file->skipped, name, value) {

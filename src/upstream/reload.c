@@ -117,11 +117,6 @@ static void serialize_definitions(struct upstream_reload *reload)
 		(void)json_dumpb(reload->definitions, reload->definitions_text, len, flags);
 }
 
-static bool is_skipped_for_hang(const json_t *skip)
-{
-	return skip != NULL && strstr(skipped_reason(skip), PATH_IO_NOT_RESPONDING) != NULL;
-}
-
 /* Update the definitions and the entry error for a parsed file that is being applied. */
 static void record_definitions(struct upstream_reload *reload, const struct upstream_file *parsed)
 {
@@ -135,7 +130,7 @@ static void record_definitions(struct upstream_reload *reload, const struct upst
 		const json_t *skip = json_object_get(parsed->skipped, name);
 		const enum status st = skip == NULL ? ST_OK : skipped_status(skip);
 
-		if (is_skipped_for_hang(skip))
+		if (skipped_for_hang(skip))
 			reload->awaits_files = true;
 		if (st == ST_INVALID && reload->entry_error[0] == '\0')
 			(void)snprintf(reload->entry_error, sizeof reload->entry_error,
@@ -305,7 +300,7 @@ static bool keep_despite_error(const struct upstream *up, struct upstream_file *
 	const enum status st = skipped_status(skip);
 	const bool is_unchanged = upstream_config_has_entry(up->config, entry);
 	const bool may_be_rotating = is_unchanged && rotation_has_files(up->config);
-	const bool must_be_unchanged = up->set->committed || is_skipped_for_hang(skip);
+	const bool must_be_unchanged = up->set->committed || skipped_for_hang(skip);
 	bool is_kept = st == ST_INVALID;
 
 	if (upstream_config_gains_login(up->config, entry))
@@ -496,6 +491,7 @@ static enum status apply_file(struct upstream_set *set, struct upstream_file *pa
 	apply_config(set, parsed, &upstreams, was_serving);
 	catalog_conflicts_invalidate(set->conflicts);
 	SWAP(file->json, parsed->json);
+	SWAP(file->plain_names, parsed->plain_names);
 	SWAP(file->skipped, parsed->skipped);
 	SWAP(file->tool_sets, parsed->tool_sets);
 	SWAP(file->invalid_tool_sets, parsed->invalid_tool_sets);

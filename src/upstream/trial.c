@@ -2,6 +2,7 @@
  * the process pool and the installed packages with the set in service. */
 #include "upstream/trial.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,6 +12,7 @@
 #include "lib/http/io/pool.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog.h"
+#include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/grants.h"
@@ -321,7 +323,7 @@ static bool has_asked_for_login(const struct upstream *up)
 	if (!up->config->allows_login || up->set->write_link == NULL)
 		return false;
 	return json_string_length(json_object_get(up->set->logins, up->config->name)) > 0 ||
-	       (has_login_options(up->config) && strstr(up->backoff.reason, "HTTP 401") != NULL);
+	       (has_login_options(up->config) && up->backoff.failures > 0 && up->was_unauthorized);
 }
 
 /* A second process may fail only because the first one is running. */
@@ -366,6 +368,24 @@ static void test_installation(struct upstream_trial *trial, struct upstream *up,
 	stop_testing(up);
 }
 
+/* The lists may have been cut short, or lack entries that are invalid. */
+static void accept_lists(struct upstream_trial *trial, struct upstream *up)
+{
+	json_auto_t *notes = upstream_describe_lists(up);
+	char text[2 * UPSTREAM_REASON_MAX];
+	const char *note;
+	json_t *is_defect;
+
+	json_object_foreach (notes, note, is_defect) {
+		if (!json_is_true(is_defect))
+			continue;
+		(void)snprintf(text, sizeof text, "%s", note);
+		upstream_redact(up->config, text, sizeof text);
+		add_warning(trial, up->config->name, "", text);
+	}
+	stop_testing(up);
+}
+
 static void test_start(struct upstream_trial *trial, struct upstream *up, int64_t now_ms)
 {
 	const int64_t deadline_ms =
@@ -382,7 +402,7 @@ static void test_start(struct upstream_trial *trial, struct upstream *up, int64_
 		               ? output_history_explain(up->output, up->backoff.reason)
 		               : stats.check_error);
 	else if (up->has_listed)
-		stop_testing(up);
+		accept_lists(trial, up);
 	else if (now_ms < deadline_ms)
 		upstream_tick(up, now_ms);
 	else

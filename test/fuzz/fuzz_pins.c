@@ -22,12 +22,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	const struct pin_digest digest = pin_digest_of(definition);
 	const struct pin_digest expanded_digest = pin_digest_of(expanded);
 	json_auto_t *normal = pin_form_normalize(definition, "/h");
-	char reason[UPSTREAM_REASON_MAX] = "";
+	AUTO_ERROR_LIST errors = {0};
 
 	assert(strcmp(digest.text, expanded_digest.text) == 0);
 	assert((normal == NULL) == (digest.text[0] == '\0'));
-	if (pins_check(entry, reason) != ST_OK) {
-		assert(reason[0] != '\0');
+	pins_check(entry, &errors);
+	if (errors.n > 0) {
+		assert(errors.items[0].message[0] != '\0');
 		return 0;
 	}
 	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++) {

@@ -86,7 +86,7 @@ def test_invalid_entries_prevent_startup():
     """typos, invalid values and unsupported restrictions are errors that name the fix"""
     with Gateway().following_files() as lab:
         for settings, message in (
-            ({"tool": ["greet"]}, 'unknown key "tool" (did you mean "tools"?)'),
+            ({"tool": ["greet"]}, 'unknown key "tool"; did you mean "tools"?'),
             ({"disabled_tools": ["grow"]}, 'did you mean "disabledTools"?'),
             ({"STATE": "cluster"}, 'did you mean "state"?'),
             ({"disallowedTools": ["grow"]}, '"disabledTools"'),

@@ -619,3 +619,14 @@ def test_trial_output_is_escaped():
         lab.settings.update(team.SETTINGS)
         output = apply(lab.serve(), {"a": shell(r"printf '\033[8mconcealed\n' >&2")}, status=1)
         assert "concealed" in output and "\033" not in output
+
+
+def test_incomplete_list():
+    """a trial warns about a list that it has cut short"""
+    endless = server("a")
+    endless["args"][1] = SERVER.replace('"tools/list": {', '"tools/list": {"nextCursor": "same", ')
+    with Gateway(1, old=server("a")) as lab:
+        lab.serve("old")
+        assert "incomplete" not in apply(lab, {"new": server("a")}, "--dry-run")
+        output = apply(lab, {"new": endless}, "--dry-run")
+        assert re.search('warning: upstream "new": .*tools/list may be incomplete', output), output

@@ -6,6 +6,7 @@ import re
 import socket
 import urllib.error
 import urllib.request
+from collections import Counter
 
 import pytest
 
@@ -30,7 +31,7 @@ SERVERS = """{
     "secrets": {
       "url": "http://127.0.0.1:1/mcp",
       "headers": {"Accept": "hush",
-                  "Authorization": "${LAB_NOT_SET}"},
+                  "X-Key": "${LAB_NOT_SET}"},
       "tokenFile": "/no/such/token"
     },
     "off": {"disabled": true, "tool": 1},
@@ -323,7 +324,7 @@ def test_sandbox_warnings():
     """validate names what the sandbox would deny and packages that do not update, unless the entry has the fix"""
     with Gateway() as lab, socket.socket(socket.AF_UNIX) as listener:
         listener.bind(path := os.path.join(lab.directory, "app.sock"))
-        database = {"args": ["postgres://app:hush@localhost:5432/db"]}
+        database = {"env": {"URL": "postgres://app:hush@localhost:5432/db"}}
         cases = [  # the entry, part of its warning, and a fix
             (
                 database,
@@ -444,9 +445,7 @@ def test_previous_examples():
                 )
                 .stdout
             )
-            return {
-                (problem["severity"], problem["line"]) for problem in json.loads(output)["problems"]
-            }
+            return Counter(problem["severity"] for problem in json.loads(output)["problems"])
 
         for option, text in examples:
             assert problems("erlmcp", option, text) <= problems(

@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 
 import pytest
 
@@ -218,3 +219,119 @@ def test_authorization_servers():
         configure(url="http://127.0.0.1:1/hush")
         check_reported(lab, "cannot check", "--online")
         assert not notes.counts and not server.counts, "no client is registered"
+
+
+# A comment lists the errors on its line. No variable that starts with UNSET has a value.
+MARKED_FILES = {
+    "servers": """{"mcpServers": {
+  "similar_names": {
+    "command": "x",
+    "cwd": "${PATH}",
+    "env": {"A": "b",
+            "UNSET_PATH": "${UNSET_PATH}"}}, // unresolved
+  "unset_url": {
+    "url": "${UNSET_URL}", // unresolved
+    "timeout": "30s", // invalid
+    "headers": {"A": "Bearer ${UNSET_A}", // unresolved
+                "B": "${UNSET_B} ", // unresolved invalid
+                "C": "${UNSET_C}${UNSET_D}"}, // unresolved unresolved
+    "forwardHeaders": ["X-A",
+                       "Cookie"], // invalid
+    "policy": {"url": "htp://${UNSET_HOST}/", // unresolved invalid
+               "timeout": 99}}, // invalid
+  "only_unset": {
+    "url": "https://${UNSET_HOST}:${UNSET_PORT}/mcp", // unresolved unresolved
+    "clientCertFile": "${UNSET_CERT}", // unresolved
+    "oauth": {"tokenUrl": "${UNSET_URL}", // unresolved
+              "authMethod": "${UNSET_METHOD}", // unresolved
+              "clientId": "app",
+              "clientSecret": "${UNSET_SECRET}"}}, // unresolved
+  "options": {
+    "url": "https://mcp.example.com/mcp",
+    "oauth": {"tokenUrl": "${UNSET_URL}", // unresolved
+              "authMethod": "basic", // invalid
+              "params": {"a": "${UNSET_A}", // unresolved
+                         "state": "b"}}}, // invalid
+  "per_user": {
+    "command": "${UNSET_PROGRAM}", // unresolved
+    "args": ["a",
+             "${UNSET_A}${user:name}"], // unresolved invalid
+    "state": "shared", // invalid
+    "env": {"KEY": "${UNSET_KEY}", // unresolved
+            "WHO": "${user:nme}"}, // invalid
+    "pins": {"file": "no-such-file"}}, // invalid
+  "typos": {
+    "kommand": "x", // invalid
+    "cwd": [], // invalid
+    "memory": "1G"}, // invalid
+  "zed": {"command": {
+    "path": "x",
+    "env": {"A": []}}}, // invalid
+  "number": 1 // invalid
+ },
+ "disabledTools": ["a"], // invalid
+ "toolSets": {"set": {
+   "instruction": "", // invalid
+   "upstreams": {"typos": {"tools": ["a",
+                                     "["], // invalid
+                           "prefix": 1}, // invalid
+                 "absent": {}}}} // invalid
+}""",
+    "rules": """{"rule": [], // invalid
+ "groups": {"a": ["ann",
+                  1], // invalid
+            "b": "bob"}, // invalid
+ "rules": [
+  {"users": ["*"], "upstreams": ["*"]},
+  {"user": ["bob"], // invalid
+   "upstreams": ["a",
+                 "[", // invalid
+                 ""], // invalid
+   "operator": "yes"}, // invalid
+  {"upstreams": ["*"]} // invalid
+]}""",
+    "tools": """{"tool": {}, // invalid
+ "prompt": {}, // invalid
+ "tools": {
+  "a": {"inputSchema": {"type": "object"},
+        "command": ["true",
+                    1], // invalid
+        "env": {"A": 1}, // invalid
+        "timeout": 0, // invalid
+        "memorx": 1}, // invalid
+  "b": 1 // invalid
+}}""",
+}
+
+
+def errors_of_file(lab, kind, text):
+    """Return the sorted lines and kinds of the errors in a servers, rules or tools file."""
+    path = pathlib.Path(lab.directory, f"checked-{kind}.json")
+    path.write_text(text, encoding="utf-8")
+    done = lab.nodes[0].run("erlmcp", "validate", "--json", f"--mcp-{kind}-file", str(path))
+    assert done.returncode == 78, done.stdout + done.stderr
+    return sorted(
+        (problem["line"], "unresolved" if problem["unresolved"] else "invalid")
+        for problem in json.loads(done.stdout)["problems"]
+        if problem["severity"] == "error"
+    )
+
+
+@pytest.mark.parametrize("kind", MARKED_FILES)
+def test_all_errors_at_their_lines(kind):
+    """one run reports every error of a file at its own line, and an unset variable hides none"""
+    expected = sorted(
+        (number, word)
+        for number, line in enumerate(MARKED_FILES[kind].splitlines(), 1)
+        for word in re.findall(r"\b(?:unresolved|invalid)\b", line)
+    )
+    with Gateway() as lab:
+        assert errors_of_file(lab, kind, MARKED_FILES[kind]) == expected
+
+
+def test_many_servers():
+    """the mistake after 10,000 servers is found, although each of them has a warning"""
+    entries = [f'"s.{number}": {{"command": "x", "note": 1}},' for number in range(10000)]
+    text = "\n".join(['{"mcpServers": {', *entries, '"last": {"command": 1}}}'])
+    with Gateway() as lab:
+        assert (10002, "invalid") in errors_of_file(lab, "servers", text)

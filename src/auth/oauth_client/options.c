@@ -1,7 +1,6 @@
 #include "auth/oauth_client/options.h"
 
 #include <fnmatch.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
@@ -43,21 +42,21 @@ static const struct option {
 
 enum { N_KNOWN = sizeof known / sizeof known[0] };
 
-static enum status reject(struct oauth_options_parser *parser, const char *key, const char *problem)
+static enum status reject(const struct oauth_options_parser *parser, const char *key,
+                          const char *problem)
 {
-	(void)snprintf(parser->error, sizeof parser->error, "\"%.64s\" in %s %s", key, parser->name,
-	               problem);
-	return ST_INVALID;
+	return error_add(parser->errors, NULL, "\"%.64s\" in %s %s", key, parser->name, problem);
 }
 
 /* Store a value as text. An array is joined with spaces, as scopes are. */
-static enum status read_text(struct oauth_options_parser *parser, json_t *object, const char *key,
-                             json_t *value)
+static enum status read_text(const struct oauth_options_parser *parser, json_t *object,
+                             const char *key, json_t *value)
 {
 	enum status st = ST_OK;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	for (size_t i = 0; i < (json_is_array(value) ? json_array_size(value) : 1); i++) {
+	for (size_t i = 0; st == ST_OK && i < (json_is_array(value) ? json_array_size(value) : 1);
+	     i++) {
 		const json_t *item = json_is_array(value) ? json_array_get(value, i) : value;
 		const char *space = i == 0 ? "" : " ";
 
@@ -71,7 +70,7 @@ static enum status read_text(struct oauth_options_parser *parser, json_t *object
 	}
 	if (st == ST_OK &&
 	    json_object_set_new(object, key, json_string_nocheck(buf_text(&text))) != 0)
-		st = ST_NOMEM;
+		st = reject(parser, key, "is too long");
 	return st;
 }
 
@@ -82,19 +81,16 @@ static bool is_omitted(const json_t *value)
 }
 
 /* The flow's security depends on the reserved parameters. */
-static enum status read_parameter(struct oauth_options_parser *parser, json_t *parameters,
+static enum status read_parameter(const struct oauth_options_parser *parser, json_t *parameters,
                                   const char *name, json_t *value)
 {
 	static const char reserved[] =
 	    "@(grant_type|client_id|client_secret|response_type|redirect_uri|state|nonce|code|"
 	    "code_challenge|code_challenge_method|code_verifier|refresh_token)";
 
-	if (json_object_get(parameters, name) != NULL ||
-	    fnmatch(reserved, name, FNM_EXTMATCH) == 0) {
-		(void)snprintf(parser->error, sizeof parser->error,
-		               "%s already sets the parameter %.64s", parser->name, name);
-		return ST_INVALID;
-	}
+	if (json_object_get(parameters, name) != NULL || fnmatch(reserved, name, FNM_EXTMATCH) == 0)
+		return error_add(parser->errors, NULL, "%s already sets the parameter %.64s",
+		                 parser->name, name);
 	if (name[0] == '\0' || fnmatch("*[!][:alnum:].[_~:-]*", name, 0) == 0)
 		return reject(parser, name, "is not a valid parameter name");
 	if (is_omitted(value))
@@ -102,7 +98,7 @@ static enum status read_parameter(struct oauth_options_parser *parser, json_t *p
 	return read_text(parser, parameters, name, value);
 }
 
-static enum status read_parameters(struct oauth_options_parser *parser, json_t *parameters,
+static enum status read_parameters(const struct oauth_options_parser *parser, json_t *parameters,
                                    json_t *object)
 {
 	enum status st = ST_OK;
@@ -110,13 +106,15 @@ static enum status read_parameters(struct oauth_options_parser *parser, json_t *
 	json_t *value;
 
 	json_object_foreach (object, name, value) {
-		if (st == ST_OK)
-			st = read_parameter(parser, parameters, name, value);
+		ERRORS_IN_MEMBER(parser->errors, name);
+
+		if (read_parameter(parser, parameters, name, value) != ST_OK)
+			st = ST_INVALID;
 	}
 	return st;
 }
 
-static enum status read_option(struct oauth_options_parser *parser, json_t *options,
+static enum status read_option(const struct oauth_options_parser *parser, json_t *options,
                                const struct option *option, json_t *value)
 {
 	const char *text = json_is_string(value) ? json_string_value(value) : "";
@@ -173,45 +171,45 @@ static const char *reason_to_ignore(const struct oauth_options_parser *parser,
 static const struct option *find_option(const struct oauth_options_parser *parser, const char *key)
 {
 	const char *nearest = spelling_nearest(key, known_key, N_KNOWN);
-	char message[OAUTH_OPTIONS_ERROR_SIZE];
+	AUTO_ERROR warning = {0};
 	size_t i = 0;
 
 	while (i < N_KNOWN && strcmp(known[i].key, key) != 0)
 		i++;
 	if (i < N_KNOWN && (known[i].uses & parser->use) != 0)
 		return &known[i];
-	if (i < N_KNOWN)
-		(void)snprintf(message, sizeof message, "ignoring \"%s\" in %s: %s", key,
-		               parser->name, reason_to_ignore(parser, &known[i]));
-	else
-		(void)snprintf(
-		    message, sizeof message, "ignoring unknown key \"%.64s\" in %s; %s\"%s\"%s",
-		    key, parser->name,
-		    nearest != NULL ? "did you mean " : "to send it to the provider, move it to ",
-		    nearest != NULL ? nearest : "params", nearest != NULL ? "?" : "");
+	if (i < N_KNOWN) {
+		error_set(&warning, ST_INVALID, "ignoring \"%s\" in %s: %s", key, parser->name,
+		          reason_to_ignore(parser, &known[i]));
+	} else {
+		error_set(&warning, ST_INVALID, "ignoring unknown key \"%.64s\" in %s", key,
+		          parser->name);
+		if (nearest != NULL)
+			error_set_fix(&warning, "did you mean \"%s\"?", nearest);
+		else
+			error_set_fix(&warning,
+			              "to send it to the provider, move it to \"params\"");
+	}
 	if (parser->warn != NULL)
-		parser->warn(parser->arg, message);
+		parser->warn(parser->arg, &warning);
 	return NULL;
 }
 
-enum status oauth_options_parse(struct oauth_options_parser *parser, json_t *value, json_t **ret)
+json_t *oauth_options_parse(const struct oauth_options_parser *parser, json_t *value)
 {
 	json_t *options = json_pack("{s:{}, s:{}}", "params", "tokenParams");
 	json_t *token_parameters = json_object_get(options, "tokenParams");
-	enum status st = ST_OK;
 	const char *key;
 	json_t *member;
 
-	if (!json_is_object(value)) {
-		(void)snprintf(parser->error, sizeof parser->error, "%s must be a JSON object",
-		               parser->name);
-		st = ST_INVALID;
-	}
+	if (!json_is_object(value))
+		error_add(parser->errors, NULL, "%s must be a JSON object", parser->name);
 	json_object_foreach (value, key, member) {
 		const struct option *option = find_option(parser, key);
+		ERRORS_IN_MEMBER(parser->errors, key);
 
-		if (st == ST_OK && option != NULL)
-			st = read_option(parser, options, option, member);
+		if (option != NULL)
+			(void)read_option(parser, options, option, member);
 	}
 	/* The client credentials grant has only a token request. In the code flow, both requests
 	 * name the resource (RFC 8707, 2.2). */
@@ -220,11 +218,7 @@ enum status oauth_options_parse(struct oauth_options_parser *parser, json_t *val
 		    json_object_get(token_parameters, key) == NULL)
 			(void)json_object_set(token_parameters, key, member);
 	}
-	if (st == ST_OK)
-		*ret = options;
-	else
-		json_decref(options);
-	return st;
+	return options;
 }
 
 void oauth_options_override_endpoints(const json_t *options, json_t *metadata)

@@ -12,15 +12,15 @@ static bool is_allow_list(const char *text)
 	return allow_list_is_valid(list) && json_array_size(list) > 0;
 }
 
-enum status oidc_options_parse(const struct sign_in_settings *settings,
-                               struct oauth_options_parser *parser, json_t **ret)
+json_t *oidc_options_parse(const struct sign_in_settings *settings,
+                           struct oauth_options_parser *parser)
 {
 	json_auto_t *value = json_loads(settings->options[0] == '\0' ? "{}" : settings->options,
 	                                JSON_REJECT_DUPLICATES, NULL);
 
 	parser->use = OAUTH_SIGN_IN;
 	parser->name = "oidc_options";
-	return oauth_options_parse(parser, value, ret);
+	return oauth_options_parse(parser, value);
 }
 
 static bool is_base_url(const char *url)

@@ -28,8 +28,9 @@ struct sign_in_settings {
  * and the fix. All other functions of this module require valid settings with an issuer. */
 const char *sign_in_settings_check(const struct sign_in_settings *settings);
 
-/* Parse oidc_options as oauth_options_parse() does. The caller sets only the parser's callback. */
-CHECKED enum status oidc_options_parse(const struct sign_in_settings *settings,
-                                       struct oauth_options_parser *parser, json_t **ret);
+/* Parse oidc_options as oauth_options_parse() does. The caller sets only the parser's callback and
+ * errors. */
+json_t *oidc_options_parse(const struct sign_in_settings *settings,
+                           struct oauth_options_parser *parser);
 
 #endif

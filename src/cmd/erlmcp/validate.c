@@ -1,6 +1,5 @@
 #include "cmd/erlmcp/validate.h"
 
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
@@ -55,8 +54,7 @@ static void format_ignored_settings(const struct config *config, struct buf *b)
 	for (size_t i = 0; i < config->n_diagnostics; i++) {
 		const struct config_diagnostic *diagnostic = &config->diagnostics[i];
 
-		if (diagnostic->severity != DIAGNOSTIC_NOTE ||
-		    fnmatch("*single-node cluster*", diagnostic->text, 0) == 0)
+		if (diagnostic->severity != DIAGNOSTIC_NOTE || diagnostic->file == NULL)
 			continue;
 		buf_printf(b, "note: ");
 		printable_text(b, diagnostic->text);

@@ -1,6 +1,5 @@
 #include "gateway/access/rules.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +9,7 @@
 #include "auth/identity/allow_list.h"
 #include "auth/identity/caller.h"
 #include "gateway/access/rule_fit.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
@@ -88,18 +88,6 @@ static size_t size_with_rules(size_t n)
 
 /* --- Parsing --------------------------------------------------------------------------------- */
 
-/* Format an error message. Returns false. */
-__attribute__((format(printf, 2, 3))) static bool invalid(char error[ACCESS_ERROR_MAX],
-                                                          const char *format, ...)
-{
-	va_list args;
-
-	va_start(args, format);
-	(void)vsnprintf(error, ACCESS_ERROR_MAX, format, args);
-	va_end(args);
-	return false;
-}
-
 static const char *key_name(size_t key)
 {
 	return rule_keys[key].name;
@@ -112,72 +100,82 @@ static bool is_text(const json_t *value)
 	return len > 0 && len <= ACCESS_PATTERN_MAX && strlen(json_string_value(value)) == len;
 }
 
-static bool check_list(enum rule_key key, const json_t *list, char error[ACCESS_ERROR_MAX])
+static void check_list(enum rule_key key, const json_t *list, struct error_list *errors)
 {
 	const json_t *item;
 	size_t i;
 
 	if (!json_is_array(list))
-		return invalid(error, "\"%s\" must be an array of strings", key_name(key));
-	if (key == KEY_SCOPES && json_array_size(list) == 0)
-		return invalid(error, "\"scopes\" is empty: list a scope, or remove the key");
+		error_add(errors, NULL, "\"%s\" must be an array of strings", key_name(key));
+	else if (key == KEY_SCOPES && json_array_size(list) == 0)
+		error_add(errors, NULL, "\"scopes\" is empty: list a scope, or remove the key");
 	json_array_foreach (list, i, item) {
 		const char *text = json_string_value(item);
+		ERRORS_IN_ELEMENT(errors, i);
 
 		if (!is_text(item))
-			return invalid(error,
-			               "item %zu of \"%s\" must be a string of 1 to %d bytes",
-			               i + 1, key_name(key), ACCESS_PATTERN_MAX);
-		if (rule_keys[key].type == TYPE_NAMES &&
-		    (text[0] == '!' || strchr(text, '*') != NULL))
-			return invalid(
-			    error,
-			    "\"%s\" takes exact names, not the pattern \"%.64s\". To match "
-			    "every user, write \"users\": [\"*\"]",
-			    key_name(key), text);
-		if (rule_keys[key].type == TYPE_PATTERNS && !pattern_is_complete(text))
-			return invalid(
-			    error,
-			    "\"%.64s\" in \"%s\" is not a complete pattern: escape a literal "
-			    "!, [ or \\ with a backslash",
-			    text, key_name(key));
+			error_add(errors, NULL,
+			          "item %zu of \"%s\" must be a string of 1 to %d bytes", i + 1,
+			          key_name(key), ACCESS_PATTERN_MAX);
+		else if (rule_keys[key].type == TYPE_NAMES &&
+		         (text[0] == '!' || strchr(text, '*') != NULL))
+			error_add(errors, NULL,
+			          "\"%s\" takes exact names, not the pattern \"%.64s\". To match "
+			          "every user, write \"users\": [\"*\"]",
+			          key_name(key), text);
+		else if (rule_keys[key].type == TYPE_PATTERNS && !pattern_is_complete(text))
+			error_add(errors, NULL,
+			          "\"%.64s\" in \"%s\" is not a complete pattern: escape a literal "
+			          "!, [ or \\ with a backslash",
+			          text, key_name(key));
 	}
-	return true;
 }
 
-static bool parse_member(struct rule *rule, const char *name, const json_t *value,
-                         char error[ACCESS_ERROR_MAX])
+/* Returns RULE_KEYS if there is no such key. */
+static enum rule_key find_key(const char *name)
 {
 	enum rule_key key = 0;
-	const char *nearest;
 
 	while (key < RULE_KEYS && strcmp(key_name(key), name) != 0)
 		key++;
+	return key;
+}
+
+/* A misspelled key counts as the one that was meant, which is then not reported as missing too. */
+static void parse_member(struct rule *rule, const char *name, const json_t *value,
+                         struct error_list *errors)
+{
+	enum rule_key key = find_key(name);
+	ERRORS_IN_MEMBER(errors, name);
+
 	if (key == RULE_KEYS) {
-		nearest = spelling_nearest(name, key_name, RULE_KEYS);
-		if (nearest != NULL)
-			return invalid(error, "unknown key \"%.64s\": did you mean \"%s\"?", name,
-			               nearest);
-		return invalid(
-		    error,
-		    "unknown key \"%.64s\": expected name, users, groups, scopes, "
-		    "anonymous, token, upstreams, tools, arguments, prompts, resources or operator",
-		    name);
+		const char *nearest = spelling_nearest(name, key_name, RULE_KEYS);
+
+		if (nearest == NULL) {
+			error_add(errors, NULL,
+			          "unknown key \"%.64s\": expected name, users, groups, scopes, "
+			          "anonymous, token, upstreams, tools, arguments, prompts, "
+			          "resources or operator",
+			          name);
+			return;
+		}
+		error_add(errors, NULL, "unknown key \"%.64s\"", name);
+		error_add_fix(errors, "did you mean \"%s\"?", nearest);
+		key = find_key(nearest);
 	}
-	rule->values[key] = json_is_false(value) ? NULL : value;
-	if (rule_keys[key].type == TYPE_SCHEMA)
-		return json_is_object(value) ||
-		       invalid(error,
-		               "\"%s\" must be a JSON Schema of the form {\"properties\": {...}, "
-		               "\"required\": [...]}",
-		               name);
-	if (rule_keys[key].type == TYPE_FLAG)
-		return json_is_boolean(value) ||
-		       invalid(error, "\"%s\" must be true or false", name);
-	if (rule_keys[key].type == TYPE_TEXT)
-		return is_text(value) || invalid(error, "\"%s\" must be a string of 1 to %d bytes",
-		                                 name, ACCESS_PATTERN_MAX);
-	return check_list(key, value, error);
+	rule->values[key] = json_is_false(value) && rule_keys[key].type == TYPE_FLAG ? NULL : value;
+	if (rule_keys[key].type == TYPE_SCHEMA && !json_is_object(value))
+		error_add(errors, NULL,
+		          "\"%s\" must be a JSON Schema of the form {\"properties\": {...}, "
+		          "\"required\": [...]}",
+		          name);
+	if (rule_keys[key].type == TYPE_FLAG && !json_is_boolean(value))
+		error_add(errors, NULL, "\"%s\" must be true or false", name);
+	if (rule_keys[key].type == TYPE_TEXT && !is_text(value))
+		error_add(errors, NULL, "\"%s\" must be a string of 1 to %d bytes", name,
+		          ACCESS_PATTERN_MAX);
+	if (rule_keys[key].type == TYPE_NAMES || rule_keys[key].type == TYPE_PATTERNS)
+		check_list(key, value, errors);
 }
 
 static bool has_any(const struct rule *rule, enum rule_key first, enum rule_key last)
@@ -189,75 +187,83 @@ static bool has_any(const struct rule *rule, enum rule_key first, enum rule_key 
 	return false;
 }
 
-static bool compile_arguments(struct rule *rule, char error[ACCESS_ERROR_MAX])
+static void compile_arguments(struct rule *rule, struct error_list *errors)
 {
 	const json_t *tools = rule->values[KEY_TOOLS];
 	char reason[SCHEMA_REASON_MAX];
 
-	if (tools == NULL)
-		return invalid(error,
-		               "\"arguments\" needs \"tools\": list the tools that take them");
-	if (has_any(rule, KEY_PROMPTS, KEY_OPERATOR))
-		return invalid(error, "\"arguments\" restricts only tools: move \"prompts\", "
-		                      "\"resources\" and \"operator\" to a rule of their own");
-	for (size_t i = 0; i < json_array_size(tools); i++) {
+	for (size_t i = 0; errors->n == 0 && i < json_array_size(tools); i++) {
 		if (text_starts_with(json_string_value(json_array_get(tools, i)), "erlmcp_") &&
 		    patterns_match(rule->values[KEY_UPSTREAMS], ACCESS_OWN_PROVIDERS))
-			return invalid(error,
-			               "\"arguments\" cannot restrict erlmcp_* tools, which the "
-			               "operator role grants: remove them from \"tools\"");
+			error_add(errors, "tools",
+			          "\"arguments\" cannot restrict erlmcp_* tools, which the "
+			          "operator role grants: remove them from \"tools\"");
 	}
+	if (tools == NULL)
+		error_add(errors, "arguments",
+		          "\"arguments\" needs \"tools\": list the tools that take them");
+	if (has_any(rule, KEY_PROMPTS, KEY_OPERATOR))
+		error_add(errors, "arguments",
+		          "\"arguments\" restricts only tools: move \"prompts\", "
+		          "\"resources\" and \"operator\" to a rule of their own");
 	if (!schema_lint(rule->arguments, NULL, reason) ||
 	    schema_new_strict(rule->arguments, &rule->schema, reason) != ST_OK)
-		return invalid(error, "\"arguments\": %s", reason);
-	return true;
+		error_add(errors, "arguments", "\"arguments\": %s", reason);
 }
 
-static bool parse_rule(struct rule *rule, json_t *object, char error[ACCESS_ERROR_MAX])
+/* errors must be empty. */
+static void parse_rule(struct rule *rule, json_t *object, struct error_list *errors)
 {
 	const char *name;
 	json_t *value;
 
-	if (!json_is_object(object))
-		return invalid(error, "must be an object");
-	json_object_foreach (object, name, value) {
-		if (!parse_member(rule, name, value, error))
-			return false;
+	if (!json_is_object(object)) {
+		error_add(errors, NULL, "must be an object");
+		return;
 	}
+	json_object_foreach (object, name, value)
+		parse_member(rule, name, value, errors);
 	if (!has_any(rule, KEY_USERS, KEY_TOKEN))
-		return invalid(error, "applies to nobody: add \"users\", \"groups\", \"scopes\", "
-		                      "\"anonymous\" or \"token\"");
+		error_add(errors, NULL,
+		          "applies to nobody: add \"users\", \"groups\", \"scopes\", "
+		          "\"anonymous\" or \"token\"");
 	if (rule->values[KEY_SCOPES] != NULL && has_any(rule, KEY_ANONYMOUS, KEY_TOKEN))
-		return invalid(error, "anonymous callers and the shared token have no \"scopes\": "
-		                      "give them a rule of their own");
+		error_add(errors, "scopes",
+		          "anonymous callers and the shared token have no \"scopes\": "
+		          "give them a rule of their own");
 	if (rule->values[KEY_UPSTREAMS] == NULL &&
 	    (rule->values[KEY_OPERATOR] == NULL || has_any(rule, KEY_TOOLS, KEY_RESOURCES)))
-		return invalid(
-		    error, "\"upstreams\" is missing: list upstream names, \"" ACCESS_OWN_PROVIDERS
-		           "\" for the node's own tools, or \"*\" for all");
+		error_add(errors, NULL,
+		          "\"upstreams\" is missing: list upstream names, \"" ACCESS_OWN_PROVIDERS
+		          "\" for the node's own tools, or \"*\" for all");
 	for (enum rule_key key = KEY_TOOLS; key <= KEY_RESOURCES; key++)
 		rule->names_hash = list_hash_json(rule->names_hash, rule->values[key]);
 	rule->arguments = json_object_get(object, "arguments");
-	return rule->arguments == NULL || compile_arguments(rule, error);
+	if (json_is_object(rule->arguments))
+		compile_arguments(rule, errors);
 }
 
-static bool check_groups(json_t *groups, char error[ACCESS_ERROR_MAX])
+static void check_groups(json_t *groups, struct error_list *errors)
 {
-	char problem[ACCESS_ERROR_MAX];
+	char label[ACCESS_ERROR_MAX];
 	const char *name;
 	json_t *members;
+	ERRORS_IN_MEMBER(errors, "groups");
 
 	if (groups != NULL && !json_is_object(groups))
-		return invalid(
-		    error, "\"groups\" must be an object of the form {\"GROUP\": [\"USER\", ...]}");
+		error_add(errors, NULL,
+		          "\"groups\" must be an object of the form {\"GROUP\": [\"USER\", ...]}");
 	json_object_foreach (groups, name, members) {
-		if (!check_list(KEY_USERS, members, problem))
-			return invalid(error, "group \"%.64s\": %s", name, problem);
+		AUTO_ERROR_LIST found = {0};
+		ERRORS_IN_MEMBER(errors, name);
+
+		check_list(KEY_USERS, members, &found);
+		(void)snprintf(label, sizeof label, "group \"%.64s\"", name);
+		error_add_all(errors, label, &found);
 	}
-	return true;
 }
 
-static bool check_top_level(json_t *file, char error[ACCESS_ERROR_MAX])
+static void check_top_level(json_t *file, struct error_list *errors)
 {
 	const json_t *list = json_object_get(file, "rules");
 	const char *name;
@@ -266,19 +272,20 @@ static bool check_top_level(json_t *file, char error[ACCESS_ERROR_MAX])
 	json_object_foreach (file, name, value) {
 		if (strcmp(name, "rules") != 0 && strcmp(name, "groups") != 0 &&
 		    strcmp(name, "signIn") != 0)
-			return invalid(error,
-			               "unknown top-level key \"%.64s\": expected \"rules\", "
-			               "\"groups\" or \"signIn\"",
-			               name);
+			error_add(errors, name,
+			          "unknown top-level key \"%.64s\": expected \"rules\", "
+			          "\"groups\" or \"signIn\"",
+			          name);
 		if (strcmp(name, "signIn") == 0 && !allow_list_is_valid(value))
-			return invalid(error,
-			               "\"signIn\" must be an array of \"domain:NAME\", "
-			               "\"group:NAME\" and \"user:NAME\", without wildcards");
+			error_add(errors, name,
+			          "\"signIn\" must be an array of \"domain:NAME\", "
+			          "\"group:NAME\" and \"user:NAME\", without wildcards");
 	}
 	if (!json_is_array(list))
-		return invalid(error, "expected an object of the form {\"rules\": [...]}");
-	return json_array_size(list) <= ACCESS_RULES_MAX ||
-	       invalid(error, "more than %d rules: combine users into groups", ACCESS_RULES_MAX);
+		error_add(errors, "rules", "expected an object of the form {\"rules\": [...]}");
+	if (json_array_size(list) > ACCESS_RULES_MAX)
+		error_add(errors, "rules", "more than %d rules: combine users into groups",
+		          ACCESS_RULES_MAX);
 }
 
 static bool compute_digest(struct access_rules *rules)
@@ -294,38 +301,51 @@ static bool compute_digest(struct access_rules *rules)
 	return ok;
 }
 
-enum status access_rules_parse(json_t *file, struct access_rules **ret,
-                               char error[ACCESS_ERROR_MAX])
+/* The result must not be used if there are errors. */
+static struct access_rules *parse_file(json_t *file, struct error_list *errors)
 {
 	const json_t *list = json_object_get(file, "rules");
-	char problem[ACCESS_ERROR_MAX];
-	struct access_rules *rules;
+	const size_t n = json_array_size(list) <= ACCESS_RULES_MAX ? json_array_size(list) : 0;
+	struct access_rules *rules = xcalloc(1, size_with_rules(n));
 
-	if (!check_top_level(file, error) || !check_groups(json_object_get(file, "groups"), error))
-		return ST_INVALID;
-	(void)invalid(error, "out of memory");
-	rules = calloc(1, size_with_rules(json_array_size(list)));
-	if (rules == NULL)
-		return ST_NOMEM;
+	check_top_level(file, errors);
+	check_groups(json_object_get(file, "groups"), errors);
 	rules->file = json_incref(file);
-	rules->parsed = calloc(json_array_size(list) + 1, sizeof *rules->parsed);
-	for (; rules->parsed != NULL && rules->n < json_array_size(list); rules->n++) {
+	rules->parsed = xcalloc(n + 1, sizeof *rules->parsed);
+	for (; rules->n < n; rules->n++) {
 		struct rule *rule = &rules->parsed[rules->n];
+		AUTO_ERROR_LIST found = {0};
+		char label[ACCESS_ERROR_MAX];
+		ERRORS_IN_MEMBER(errors, "rules");
+		ERRORS_IN_ELEMENT(errors, rules->n);
 
 		rules->rules[rules->n] = rule;
 		rule->local_groups = json_object_get(file, "groups");
-		if (parse_rule(rule, json_array_get(list, rules->n), problem))
-			continue;
-		(void)invalid(error, "rule %zu: %s", rules->n + 1, problem);
-		access_rules_free(rules);
-		return ST_INVALID;
+		parse_rule(rule, json_array_get(list, rules->n), &found);
+		(void)snprintf(label, sizeof label, "rule %zu", rules->n + 1);
+		error_add_all(errors, label, &found);
 	}
-	if (rules->parsed == NULL || !compute_digest(rules)) {
-		access_rules_free(rules);
-		return ST_NOMEM;
+	return rules;
+}
+
+void access_rules_find_errors(json_t *file, struct error_list *errors)
+{
+	access_rules_free(parse_file(file, errors));
+}
+
+enum status access_rules_parse(json_t *file, struct access_rules **ret,
+                               char error[ACCESS_ERROR_MAX])
+{
+	AUTO_ERROR_LIST errors = {0};
+	struct access_rules *rules = parse_file(file, &errors);
+
+	if (errors.n == 0 && compute_digest(rules)) {
+		*ret = rules;
+		return ST_OK;
 	}
-	*ret = rules;
-	return ST_OK;
+	access_rules_free(rules);
+	(void)snprintf(error, ACCESS_ERROR_MAX, "%s", status_text(ST_NOMEM));
+	return errors.n == 0 ? ST_NOMEM : error_list_format(&errors, NULL, error, ACCESS_ERROR_MAX);
 }
 
 void access_rules_free(struct access_rules *rules)

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
 #include "mcp/catalog.h"
 
@@ -50,6 +51,9 @@ struct access_target {
  * problem and the fix in error, or ST_NOMEM. Free *ret with access_rules_free(). */
 CHECKED enum status access_rules_parse(json_t *file, struct access_rules **ret,
                                        char error[ACCESS_ERROR_MAX]);
+
+/* Add all errors of a parsed rules file, of which access_rules_parse() returns the first. */
+void access_rules_find_errors(json_t *file, struct error_list *errors);
 
 /* Free a set of rules. Accepts NULL. */
 void access_rules_free(struct access_rules *rules);

@@ -4,14 +4,15 @@
 
 #include "lib/base/alloc.h"
 
-PRINTF(2, 0) static void replace_text(char **text, const char *fmt, va_list args)
+void error_replace_text(char **text, const char *fmt, va_list args)
 {
-	char *formatted;
+	AUTO_BUF formatted = buf_with_limit(SIZE_MAX);
 
-	if (vasprintf(&formatted, fmt, args) < 0)
+	buf_vprintf(&formatted, fmt, args);
+	if (buf_text(&formatted) == NULL)
 		abort_for_lack_of_memory();
 	free(*text);
-	*text = formatted;
+	*text = xstrdup(buf_text(&formatted));
 }
 
 static char *copy_text(const char *text)
@@ -34,7 +35,7 @@ enum status error_set(struct error *error, enum status code, const char *fmt, ..
 	va_list args;
 
 	va_start(args, fmt);
-	replace_text(&message, fmt, args);
+	error_replace_text(&message, fmt, args);
 	va_end(args);
 	error_clear(error);
 	*error = (struct error){.code = code, .message = message};
@@ -46,7 +47,7 @@ void error_set_fix(struct error *error, const char *fmt, ...)
 	va_list args;
 
 	va_start(args, fmt);
-	replace_text(&error->fix, fmt, args);
+	error_replace_text(&error->fix, fmt, args);
 	va_end(args);
 }
 
@@ -55,7 +56,7 @@ void error_set_detail(struct error *error, const char *fmt, ...)
 	va_list args;
 
 	va_start(args, fmt);
-	replace_text(&error->detail, fmt, args);
+	error_replace_text(&error->detail, fmt, args);
 	va_end(args);
 }
 
@@ -78,10 +79,7 @@ char *error_text(const struct error *error, enum error_reader reader)
 
 	if (error->fix == NULL || error->fix[0] == '\0')
 		return cause;
-	if (error->fix[strlen(error->fix) - 1] == '?')
-		text = xasprintf("%s (%s)", cause, error->fix);
-	else
-		text = xasprintf("%s; %s", cause, error->fix);
+	text = xasprintf("%s; %s", cause, error->fix);
 	free(cause);
 	return text;
 }

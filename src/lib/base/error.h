@@ -6,6 +6,7 @@
 #ifndef LIB_BASE_ERROR_H
 #define LIB_BASE_ERROR_H
 
+#include <stdarg.h>
 #include <stddef.h>
 
 #include "lib/base/json.h"
@@ -43,11 +44,14 @@ void error_set_fix(struct error *error, const char *fmt, ...) PRINTF(2, 3);
 /* Set or replace the detail of an error. */
 void error_set_detail(struct error *error, const char *fmt, ...) PRINTF(2, 3);
 
+/* Set or replace one of an error's strings, for functions that take a format themselves. */
+void error_replace_text(char **text, const char *fmt, va_list args) PRINTF(2, 0);
+
 /* Replace *error with a copy of another error. */
 void error_copy(struct error *error, const struct error *source);
 
-/* Return "MESSAGE; DETAIL; FIX", without the parts that are absent, which the caller frees. A fix
- * that is a question is put in parentheses instead. Returns "" if there is no error. */
+/* Return "MESSAGE; DETAIL; FIX", without the parts that are absent, which the caller frees. Returns
+ * "" if there is no error. */
 CHECKED char *error_text(const struct error *error, enum error_reader reader);
 
 /* Write what error_text() returns to a buffer of `size` bytes, cutting it if necessary. */

@@ -46,8 +46,7 @@ enum status error_add(struct error_list *list, const char *key, const char *fmt,
 
 	error->code = ST_INVALID;
 	va_start(args, fmt);
-	if (vasprintf(&error->message, fmt, args) < 0)
-		abort_for_lack_of_memory();
+	error_replace_text(&error->message, fmt, args);
 	va_end(args);
 	prepend_scopes(error, key == NULL ? list->scope : &member);
 	return ST_INVALID;
@@ -59,10 +58,8 @@ enum status error_add_fix(struct error_list *list, const char *fmt, ...)
 	    list->dropped.message != NULL ? &list->dropped : &list->items[list->n - 1];
 	va_list args;
 
-	free(error->fix);
 	va_start(args, fmt);
-	if (vasprintf(&error->fix, fmt, args) < 0)
-		abort_for_lack_of_memory();
+	error_replace_text(&error->fix, fmt, args);
 	va_end(args);
 	return error->code;
 }
@@ -106,8 +103,12 @@ enum status error_list_format(const struct error_list *list, const char *label, 
 	while (list->items[i].code != list->status)
 		i++;
 	whole = error_text(&list->items[i], ERROR_FOR_OPERATOR);
-	(void)snprintf(text, size, "%s%s%s", label == NULL ? "" : label, label == NULL ? "" : ": ",
-	               whole);
+	if (label == NULL)
+		(void)snprintf(text, size, "%s", whole);
+	else if (list->items[i].line == 0)
+		(void)snprintf(text, size, "%s: %s", label, whole);
+	else
+		(void)snprintf(text, size, "%s, line %u: %s", label, list->items[i].line, whole);
 	free(whole);
 	return list->status;
 }

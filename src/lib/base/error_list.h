@@ -72,8 +72,8 @@ void error_add_all(struct error_list *list, const char *label, const struct erro
 bool error_list_concerns(const struct error_list *list, const char *key);
 
 /* For a caller that has room for one error: write the text of the first that has list->status, as
- * error_format() does for an operator, after "LABEL: " unless label is NULL. Writes nothing if the
- * list is empty. Returns list->status. */
+ * error_format() does for an operator, after "LABEL: " or "LABEL, line N: " unless label is NULL.
+ * Writes nothing if the list is empty. Returns list->status. */
 enum status error_list_format(const struct error_list *list, const char *label, char *text,
                               size_t size);
 

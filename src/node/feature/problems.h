@@ -2,10 +2,8 @@
 #ifndef NODE_FEATURE_PROBLEMS_H
 #define NODE_FEATURE_PROBLEMS_H
 
-#include <stdbool.h>
-
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
-#include "lib/base/status.h"
 
 enum {
 	CONFIG_MESSAGE_MAX = 1024, /* buffer size of a loader's message, including the NUL */
@@ -17,7 +15,7 @@ struct config_problems {
 	json_t *list;           /* see config_check(); borrowed */
 	const char *setting;    /* the setting being checked, or NULL */
 	const char *file;       /* the file being checked, or NULL */
-	const char *suggestion; /* for a message that does not contain one */
+	const char *suggestion; /* for a problem that has no fix of its own */
 };
 
 /* How serious a problem is. */
@@ -27,34 +25,19 @@ enum config_problem_kind {
 	PROBLEM_UNRESOLVED, /* an error, unless the node has other variables or files than we do */
 };
 
-/* Add a problem at a 1-based line of p->file, or 0 if it has none. message comes from a loader: a
- * leading file name and line are used as the position, and a trailing fix as the suggestion. */
+/* Add a problem at a 1-based line of p->file, or 0 if it has none. */
 void config_problems_add(const struct config_problems *p, enum config_problem_kind kind,
                          unsigned line, const char *message);
 
-/* Add an error about the JSON file p->file as a whole, at the top-level key that it names, if any.
- */
-void config_problems_add_for_file(const struct config_problems *p, const char *message);
+/* Likewise, with the line, message and fix of an error. */
+void config_problems_add_error(const struct config_problems *p, enum config_problem_kind kind,
+                               const struct error *error);
 
-/* Remove prefix, which a loader has put before the cause, from the start of message. */
-void config_problems_strip_prefix(char *message, const char *prefix);
+/* Add the errors of a JSON file, each at the line of its member if p->file can be read. The codes
+ * ST_NOT_FOUND and ST_TIMEOUT mean PROBLEM_UNRESOLVED. */
+void config_problems_add_errors(const struct config_problems *p, struct error_list *errors);
 
-/* One entry of a JSON file, such as an upstream, a tool or a rule. Pointers are borrowed. */
-struct config_entry {
-	const char *label;  /* names the entry in messages */
-	const json_t *path; /* leads to it from the top of the file; see jsonc_find_line() */
-	json_t *value;
-	/* Pass a variant of value to the node's loader. Returns ST_OK, or ST_NOT_FOUND for
-	 * PROBLEM_UNRESOLVED or another error, with a message of up to CONFIG_MESSAGE_MAX bytes. */
-	enum status (*load)(void *arg, json_t *value, char *message);
-	void *arg;
-};
-
-/* Return the line of the member of an entry that a message is about, or else of the entry. */
-unsigned config_problems_locate(const struct config_problems *p, const struct config_entry *entry,
-                                const char *message);
-/* Add all errors of an entry. Loaders stop at the first, so the member at fault is corrected or
- * removed in a copy, which is loaded again. */
-void config_problems_check_entry(const struct config_problems *p, const struct config_entry *entry);
+/* Likewise for its warnings, without repeating a message. p->file must be set. */
+void config_problems_add_warnings(const struct config_problems *p, struct error_list *warnings);
 
 #endif

@@ -44,13 +44,15 @@ static bool has_sandboxed_server(const struct upstream_file *file)
 	const char *name;
 	json_t *entry;
 
+	if (file->set->options.sandbox.by_default)
+		return true;
 	json_object_foreach (upstream_config_entries(file->json), name, entry) {
 		const json_t *sandbox = json_object_get(entry, "sandbox");
 
 		if (sandbox != NULL && !json_is_false(sandbox))
 			return true;
 	}
-	return file->set->options.sandbox.by_default;
+	return false;
 }
 
 /* As in ${API_TOKEN}, ${env:API_TOKEN} and ${input:api-key}. written may be NULL. */
@@ -81,8 +83,20 @@ static enum secret_evidence judge_argument(const struct upstream_config *config,
 	return secret_text_judge(config->argv[index - 1], expanded);
 }
 
+static void report_exposure(size_t position, enum secret_evidence evidence,
+                            struct error_list *errors)
+{
+	ERRORS_IN_MEMBER(errors, "args");
+	ERRORS_IN_ELEMENT(errors, position);
+
+	error_add(errors, NULL, "args[%zu] %s a secret, which other servers can read in /proc",
+	          position, evidence == SECRET_RECOGNIZED ? "contains" : "may contain");
+	error_add_fix(errors,
+	              "move it to \"env\", or mount the node's /proc with hidepid=ptraceable");
+}
+
 enum secret_evidence arguments_check_exposure(const struct upstream_config *config, pid_t node,
-                                              char reason[UPSTREAM_REASON_MAX])
+                                              struct error_list *errors)
 {
 	enum secret_evidence worst = SECRET_ABSENT;
 	size_t position = 0;
@@ -100,9 +114,6 @@ enum secret_evidence arguments_check_exposure(const struct upstream_config *conf
 	if (worst == SECRET_ABSENT || !has_sandboxed_server(config->file) ||
 	    are_processes_hidden(node))
 		return SECRET_ABSENT;
-	(void)snprintf(reason, UPSTREAM_REASON_MAX,
-	               "args[%zu] %s a secret, which other servers can read in /proc; move it to "
-	               "\"env\", or mount the node's /proc with hidepid=ptraceable",
-	               position, worst == SECRET_RECOGNIZED ? "contains" : "may contain");
+	report_exposure(position, worst, errors);
 	return worst;
 }

@@ -8,16 +8,16 @@
 
 #include <sys/types.h>
 
+#include "lib/base/error_list.h"
 #include "upstream/config/secret_text.h"
-#include "upstream/core/options.h"
 
 struct upstream_config;
 
 /* Return how surely the entry's expanded arguments contain a secret that a sandboxed server could
- * read. Unless that is SECRET_ABSENT, store "PROBLEM; FIX" in reason, without the secret. node is
+ * read. Unless that is SECRET_ABSENT, add an error about the argument, without the secret. node is
  * the process whose view of /proc the servers inherit, or 0 for this one. Nothing is exposed in a
  * local run, which has one user. */
 enum secret_evidence arguments_check_exposure(const struct upstream_config *config, pid_t node,
-                                              char reason[UPSTREAM_REASON_MAX]);
+                                              struct error_list *errors);
 
 #endif

@@ -158,12 +158,6 @@ void upstream_sanitize_prefix(char *text)
 	}
 }
 
-enum status upstream_config_error(char *reason, const char *message, const char *detail)
-{
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s%.200s", message, detail);
-	return ST_INVALID;
-}
-
 void upstream_redact(const struct upstream_config *config, char *text, size_t cap)
 {
 	secrets_redact((struct secret_set){.configured = config->secrets,

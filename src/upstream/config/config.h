@@ -148,8 +148,6 @@ bool upstream_config_runs_once(const struct upstream_config *config);
 
 /* Replace the characters that a tool name cannot contain with "_". */
 void upstream_sanitize_prefix(char *text);
-/* Write message followed by detail to reason (UPSTREAM_REASON_MAX bytes), and return ST_INVALID. */
-CHECKED enum status upstream_config_error(char *reason, const char *message, const char *detail);
 
 /* Redact the secrets of the upstream and all of its users from text that only operators see; see
  * secrets_redact(). */

@@ -14,6 +14,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/entry_keys.h"
 #include "upstream/config/file.h"
+#include "upstream/config/findings.h"
 #include "upstream/config/forward_headers.h"
 #include "upstream/config/http.h"
 #include "upstream/config/keys.h"
@@ -22,6 +23,7 @@
 #include "upstream/config/policy.h"
 #include "upstream/config/registries.h"
 #include "upstream/config/sandbox.h"
+#include "upstream/config/secret_mask.h"
 #include "upstream/config/secret_text.h"
 #include "upstream/config/stdio.h"
 #include "upstream/config/user_values.h"
@@ -67,10 +69,9 @@ static void set_alias(const struct upstream_config *config, const char *alias, c
 	if (existing == NULL)
 		(void)json_object_set(config->entry, key, value);
 	else if (json_equal(existing, value) != 1)
-		upstream_log(config, UPSTREAM_LOG_NOTICE,
-		             "ignoring \"%.64s\", because the entry itself sets \"%.64s\"; remove "
-		             "one of them",
-		             alias, key);
+		upstream_config_warn(config, UPSTREAM_LOG_NOTICE, alias, "remove one of them",
+		                     "ignoring \"%.64s\", because the entry itself sets \"%.64s\"",
+		                     alias, key);
 }
 
 /* Rewrite the other forms in which clients write the same settings. */
@@ -129,7 +130,7 @@ bool upstream_config_gains_login(const struct upstream_config *config, const jso
 
 /* Some clients specify "timeout" in seconds and others in milliseconds. The magnitude decides,
  * since timeouts of about three hours or more, or of less than ten seconds, are unlikely. */
-static enum status read_timeout(struct upstream_config *config, char *reason)
+static void read_timeout(struct upstream_config *config, struct error_list *errors)
 {
 	const json_t *timeout = json_object_get(config->entry, "timeout");
 	const double seconds = json_number_value(timeout);
@@ -140,73 +141,75 @@ static enum status read_timeout(struct upstream_config *config, char *reason)
 	else if (seconds >= TIMEOUT_MS_THRESHOLD && seconds <= TIMEOUT_MAX_S * 1000.0)
 		config->timeout_ms = (int64_t)seconds;
 	else if (timeout != NULL && (!json_is_number(timeout) || seconds != 0))
-		return upstream_config_error(
-		    reason,
-		    "\"timeout\" must be a positive number without quotes or a "
-		    "unit: seconds, or milliseconds from 10000 up to 86400000",
-		    "");
-	return ST_OK;
+		error_add(errors, "timeout",
+		          "\"timeout\" must be a positive number without quotes or a "
+		          "unit: seconds, or milliseconds from 10000 up to 86400000");
 }
 
-static enum status read_memory_limit(struct upstream_config *config, char *reason)
+static void read_memory_limit(struct upstream_config *config, struct error_list *errors)
 {
 	const json_t *memory = json_object_get(config->entry, "memory");
 
 	if (memory == NULL)
-		return ST_OK;
+		return;
 	if (!json_is_integer(memory) || json_integer_value(memory) < 1 ||
 	    json_integer_value(memory) > INT32_MAX)
-		return upstream_config_error(reason, "memory must be a number of MiB", "");
-	config->memory_max = (uint64_t)json_integer_value(memory) << 20;
-	return ST_OK;
+		error_add(errors, "memory", "memory must be a number of MiB");
+	else
+		config->memory_max = (uint64_t)json_integer_value(memory) << 20;
 }
 
-static enum status read_process_limits(struct upstream_config *config, char *reason)
+static void read_process_limits(struct upstream_config *config, struct error_list *errors)
 {
 	const json_t *processes = json_object_get(config->entry, "maxProcesses");
 	const json_t *idle = json_object_get(config->entry, "idleTimeout");
 
 	if (processes != NULL &&
 	    (json_integer_value(processes) < 1 || json_integer_value(processes) > PROCESSES_MAX))
-		return upstream_config_error(
-		    reason, "\"maxProcesses\" must be an integer from 1 to 4096", "");
+		error_add(errors, "maxProcesses",
+		          "\"maxProcesses\" must be an integer from 1 to 4096");
 	if (idle != NULL && (!json_is_number(idle) || json_number_value(idle) < 0 ||
-	                     json_number_value(idle) > IDLE_TIMEOUT_MAX_S))
-		return upstream_config_error(reason,
-		                             "\"idleTimeout\" must be a number of seconds up to 30 "
-		                             "days, without quotes or a unit, or 0 for never",
-		                             "");
+	                     json_number_value(idle) > IDLE_TIMEOUT_MAX_S)) {
+		error_add(errors, "idleTimeout",
+		          "\"idleTimeout\" must be a number of seconds up to 30 "
+		          "days, without quotes or a unit, or 0 for never");
+		return;
+	}
 	config->processes_max =
 	    processes == NULL ? PROCESSES_DEFAULT : (uint32_t)json_integer_value(processes);
 	config->idle_timeout_ms = idle == NULL ? config->file->set->options.idle_timeout_ms
 	                                       : (int64_t)(json_number_value(idle) * 1000);
-	return ST_OK;
+}
+
+void upstream_config_index_names(struct upstream_file *file)
+{
+	char plain[DEFAULT_PREFIX_MAX + 1];
+	const char *name;
+	json_t *entry;
+
+	(void)json_object_clear(file->plain_names);
+	json_object_foreach (upstream_config_entries(file->json), name, entry) {
+		(void)snprintf(plain, sizeof plain, "%s", name);
+		upstream_sanitize_prefix(plain);
+		(void)json_object_set_new(file->plain_names, plain,
+		                          json_integer(json_get_int(file->plain_names, plain) + 1));
+	}
 }
 
 /* Return whether the sanitized name is short, and identifies the upstream among the file's entries.
  * A name that sanitizing does not change always keeps its prefix. */
 static bool name_is_usable_as_prefix(const struct upstream_config *config)
 {
-	char mine[DEFAULT_PREFIX_MAX];
-	char theirs[DEFAULT_PREFIX_MAX + 1];
-	const char *name;
-	json_t *entry;
+	char plain[DEFAULT_PREFIX_MAX];
 
 	for (size_t i = 0; config->name[i] != '\0'; i++) {
 		if (i == DEFAULT_PREFIX_MAX - 1 || !isascii((unsigned char)config->name[i]))
 			return false;
 	}
-	(void)snprintf(mine, sizeof mine, "%s", config->name);
-	upstream_sanitize_prefix(mine);
-	if (strcmp(mine, config->name) == 0)
-		return true;
-	json_object_foreach (upstream_config_entries(config->file->json), name, entry) {
-		(void)snprintf(theirs, sizeof theirs, "%s", name);
-		upstream_sanitize_prefix(theirs);
-		if (strcmp(mine, theirs) == 0 && strcmp(name, config->name) != 0)
-			return false;
-	}
-	return true;
+	(void)snprintf(plain, sizeof plain, "%s", config->name);
+	upstream_sanitize_prefix(plain);
+	return strcmp(plain, config->name) == 0 ||
+	       json_get_int(config->file->plain_names, plain) <= 1;
 }
 
 /* Return the words of the name's last path segment followed by a hash (FNV-1a) of the whole name,
@@ -233,12 +236,14 @@ static char *hashed_prefix(const char *name)
 	                 (unsigned)((hash >> 24 ^ hash) & 0xffffff));
 }
 
-static enum status read_prefix(struct upstream_config *config, char *reason)
+static void read_prefix(struct upstream_config *config, struct error_list *errors)
 {
 	const json_t *prefix = json_object_get(config->entry, "prefix");
 
-	if (prefix != NULL && !json_is_string(prefix))
-		return upstream_config_error(reason, "prefix must be a string", "");
+	if (prefix != NULL && !json_is_string(prefix)) {
+		error_add(errors, "prefix", "prefix must be a string");
+		return;
+	}
 	if (prefix != NULL)
 		config->prefix = xstrdup(json_string_value(prefix));
 	else if (!name_is_usable_as_prefix(config))
@@ -246,7 +251,6 @@ static enum status read_prefix(struct upstream_config *config, char *reason)
 	else
 		config->prefix = xasprintf("%s_", config->name);
 	upstream_sanitize_prefix(config->prefix);
-	return ST_OK;
 }
 
 char *upstream_config_prefix(const struct upstream_file *file, const char *name)
@@ -255,14 +259,14 @@ char *upstream_config_prefix(const struct upstream_file *file, const char *name)
 	    .file = file,
 	    .name = xstrdup(name),
 	    .entry = json_object_get(upstream_config_entries(file->json), name)};
-	char reason[UPSTREAM_REASON_MAX];
+	AUTO_ERROR_LIST errors = {0};
 
-	(void)read_prefix(&config, reason);
+	read_prefix(&config, &errors);
 	free(config.name);
 	return config.prefix;
 }
 
-static enum status read_state(struct upstream_config *config, char *reason)
+static void read_state(struct upstream_config *config, struct error_list *errors)
 {
 	const struct upstream_set_options *options = &config->file->set->options;
 	const json_t *state = json_object_get(config->entry, "state");
@@ -271,9 +275,9 @@ static enum status read_state(struct upstream_config *config, char *reason)
 	if (state == NULL)
 		text = options->default_state == NULL ? "session" : options->default_state;
 	if (text == NULL || !upstream_is_valid_scope(text))
-		return upstream_config_error(
-		    reason, "state must be \"session\", \"user\", \"shared\" or \"cluster\"", "");
-	if (strcmp(text, "user") == 0)
+		error_add(errors, "state",
+		          "state must be \"session\", \"user\", \"shared\" or \"cluster\"");
+	else if (strcmp(text, "user") == 0)
 		config->scope = UPSTREAM_SCOPE_USER;
 	else if (strcmp(text, "shared") == 0)
 		config->scope = UPSTREAM_SCOPE_NODE;
@@ -281,7 +285,6 @@ static enum status read_state(struct upstream_config *config, char *reason)
 		config->scope = UPSTREAM_SCOPE_CLUSTER;
 	else
 		config->scope = UPSTREAM_SCOPE_SESSION;
-	return ST_OK;
 }
 
 static const char *find_login_conflict(const struct upstream_config *config)
@@ -324,9 +327,10 @@ static void apply_login(struct upstream_config *config)
 	if (!set->options.local)
 		config->login_problem = problem;
 	else if (config->login != NULL && conflict != NULL)
-		upstream_log(config, UPSTREAM_LOG_WARNING,
-		             "ignoring \"oauth\": each user's login cannot be combined with other "
-		             "credentials or a shared \"state\"");
+		upstream_config_warn(
+		    config, UPSTREAM_LOG_WARNING, "oauth", NULL,
+		    "ignoring \"oauth\": each user's login cannot be combined with other "
+		    "credentials or a shared \"state\"");
 	config->allows_login = conflict == NULL && problem == NULL;
 	config->needs_login = config->allows_login && (config->login != NULL || has_asked);
 	if (!config->needs_login)
@@ -338,55 +342,41 @@ static void apply_login(struct upstream_config *config)
 
 /* Servers such as server-filesystem replace their configured directories with the client's roots.
  * That is safe by default only if the client is the user who started the node. */
-static enum status read_forward_roots(struct upstream_config *config, char *reason)
+static void read_forward_roots(struct upstream_config *config, struct error_list *errors)
 {
 	const json_t *forward = json_object_get(config->entry, "forwardRoots");
 
-	if (upstream_config_is_shared(config) && json_is_true(forward))
-		return upstream_config_error(
-		    reason,
-		    "\"forwardRoots\" cannot be used when all clients share the "
-		    "upstream; remove it or change \"state\"",
-		    "");
+	if (upstream_config_is_shared(config) && json_is_true(forward)) {
+		error_add(errors, "forwardRoots",
+		          "\"forwardRoots\" cannot be used when all clients share the upstream");
+		error_add_fix(errors, "remove it or change \"state\"");
+	}
 	config->forward_roots =
 	    forward == NULL ? config->file->set->options.local : json_is_true(forward);
-	return ST_OK;
 }
 
-static enum status read_settings(struct upstream_config *config, char *reason)
+static void read_settings(struct upstream_config *config, struct error_list *errors)
 {
-	enum status st = upstream_config_url(config->entry) != NULL
-	                     ? upstream_read_http_config(config, reason)
-	                     : upstream_read_stdio_config(config, reason);
-	const bool is_partial = st == ST_NOT_FOUND && config->file->checks_syntax;
+	char reason[UPSTREAM_REASON_MAX] = "out of memory";
 
-	if (st == ST_OK || is_partial)
-		st = read_prefix(config, reason);
-	if (st == ST_OK)
-		st = read_state(config, reason);
-	if (st == ST_OK)
-		apply_login(config);
-	if (st == ST_OK && !is_partial)
-		st = user_values_finish_config(config, reason);
-	if (st == ST_OK)
-		st = read_forward_roots(config, reason);
-	if (st == ST_OK)
-		st = forward_headers_check(config->entry, reason);
-	if (st == ST_OK)
-		st = pins_check(config->entry, reason);
-	if (st == ST_OK)
-		st = read_memory_limit(config, reason);
-	if (st == ST_OK)
-		st = read_timeout(config, reason);
-	if (st == ST_OK)
-		st = read_process_limits(config, reason);
-	if (st == ST_OK)
-		st = upstream_read_sandbox_config(config, reason);
-	if (st == ST_OK)
-		st = upstream_read_policy_config(config, reason);
-	if (st == ST_OK)
-		st = is_partial ? ST_NOT_FOUND : registries_inherit(config, reason);
-	return st;
+	if (upstream_config_url(config->entry) != NULL)
+		upstream_read_http_config(config, errors);
+	else
+		upstream_read_stdio_config(config, errors);
+	read_prefix(config, errors);
+	read_state(config, errors);
+	apply_login(config);
+	user_values_finish_config(config, errors);
+	read_forward_roots(config, errors);
+	forward_headers_check(config->entry, errors);
+	pins_check(config->entry, errors);
+	read_memory_limit(config, errors);
+	read_timeout(config, errors);
+	read_process_limits(config, errors);
+	upstream_read_sandbox_config(config, errors);
+	upstream_read_policy_config(config, errors);
+	if (errors->n == 0 && registries_inherit(config, reason) != ST_OK)
+		upstream_config_add_missing(errors, "command", reason);
 }
 
 bool upstream_config_is_disabled(const json_t *entry)
@@ -397,35 +387,39 @@ bool upstream_config_is_disabled(const json_t *entry)
 	       json_is_false(json_object_get(entry, "active"));
 }
 
-static enum status read_entry(struct upstream_config *config, char *reason)
+static void read_entry(struct upstream_config *config, struct error_list *errors)
 {
 	const char *excluder = upstream_config_find_excluder(config->file->json, config->name);
-	enum status st;
+	AUTO_ERROR exclusion = {0};
 
-	if (excluder != NULL) {
-		(void)snprintf(reason, UPSTREAM_REASON_MAX, "excluded by top-level key \"%s\"",
-		               excluder);
-		return ST_REFUSED;
+	if (secret_mask_occurs(config->entry)) {
+		error_add(errors, NULL, SECRET_MASK_MESSAGE);
+		return;
 	}
-	if (!json_is_object(config->entry))
-		return upstream_config_error(reason, "entry must be a JSON object", "");
+	if (excluder != NULL) {
+		error_set(&exclusion, ST_REFUSED, "excluded by top-level key \"%s\"", excluder);
+		error_add_copy(errors, NULL, &exclusion);
+		return;
+	}
+	if (!json_is_object(config->entry)) {
+		error_add(errors, NULL, "entry must be a JSON object");
+		return;
+	}
 	if (strlen(config->name) > UPSTREAM_NAME_MAX)
-		return upstream_config_error(reason, "upstream name must be at most 128 bytes", "");
-	if (strcmp(config->name, UPSTREAM_RESERVED_NAME) == 0)
-		return upstream_config_error(reason, UPSTREAM_RESERVED_MESSAGE,
-		                             "; rename the upstream, and set its prefix to "
-		                             "server-card_ to keep the names of its tools");
+		error_add(errors, NULL, "upstream name must be at most 128 bytes");
+	if (strcmp(config->name, UPSTREAM_RESERVED_NAME) == 0) {
+		error_add(errors, NULL, UPSTREAM_RESERVED_MESSAGE);
+		error_add_fix(errors, "rename the upstream, and set its prefix to server-card_ to "
+		                      "keep the names of its tools");
+	}
 	normalize_entry(config);
-	st = upstream_check_keys(config, upstream_config_url(config->entry), reason);
-	if (st == ST_OK)
-		st = read_settings(config, reason);
-	if (st == ST_OK)
-		upstream_config_read_plain_settings(config);
-	return st;
+	upstream_check_keys(config, errors);
+	read_settings(config, errors);
+	upstream_config_read_plain_settings(config);
 }
 
 /* Messages quote URLs and arguments, such as the URL of a package in a private repository. */
-static enum status collect_credentials(struct upstream_config *config)
+static bool collect_credentials(struct upstream_config *config)
 {
 	json_t **secrets = &config->secrets;
 	bool ok = config->url == NULL || secret_text_collect_credentials(secrets, "", config->url);
@@ -436,35 +430,50 @@ static enum status collect_credentials(struct upstream_config *config)
 		ok = secrets_add(secrets, "args", config->argv[i], false) &&
 		     secret_text_collect_credentials(secrets, previous, config->argv[i]);
 	}
-	if (ok && config->policy != NULL)
+	if (ok && config->policy != NULL && config->policy->url != NULL)
 		ok = secret_text_collect_credentials(secrets, "", config->policy->url);
 	secrets_merge(&config->rotation.secrets, config->secrets);
 	secrets_merge(&config->rotation.secrets, config->personal_secrets);
-	return ok ? ST_OK : ST_NOMEM;
+	return ok;
 }
 
 /* A whole line may have been pasted as a name, as in {"X-Key: 1234": ""}. An error quotes the name,
  * or only its start if it is long. */
-static void redact_pasted_names(json_t *object, char reason[UPSTREAM_REASON_MAX])
+static void redact_pasted_names(json_t *object, char **text)
 {
 	const char *name;
 	json_t *unused;
 
+	if (*text == NULL)
+		return;
 	json_object_foreach (object, name, unused) {
 		const size_t kept = strcspn(name, "=: ") + 1;
-		char *quoted =
-		    kept < strlen(name) ? memmem(reason, strlen(reason), name, kept + 1) : NULL;
-		char rest[UPSTREAM_REASON_MAX];
+		char *old = *text;
+		const char *quoted =
+		    kept < strlen(name) ? memmem(old, strlen(old), name, kept + 1) : NULL;
 		size_t len = kept;
 
 		if (quoted == NULL)
 			continue;
 		while (name[len] != '\0' && quoted[len] == name[len])
 			len++;
-		(void)snprintf(rest, sizeof rest, "%s", quoted + len);
-		(void)snprintf(quoted + kept,
-		               UPSTREAM_REASON_MAX - (size_t)(quoted - reason) - kept,
-		               "[redacted]%s", rest);
+		*text =
+		    xasprintf("%.*s[redacted]%s", (int)(quoted + kept - old), old, quoted + len);
+		free(old);
+	}
+}
+
+static void redact_errors(const struct upstream_config *config, struct error_list *errors)
+{
+	static const char *const keys[] = {"headers", "env", "discovery"};
+
+	for (size_t i = 0; i < errors->n; i++) {
+		for (size_t k = 0; k < sizeof keys / sizeof keys[0]; k++) {
+			json_t *object = json_object_get(config->entry, keys[k]);
+
+			redact_pasted_names(object, &errors->items[i].message);
+			redact_pasted_names(object, &errors->items[i].fix);
+		}
 	}
 }
 
@@ -476,18 +485,20 @@ static void trim_filters(struct upstream_config *config)
 		    key->type == KEY_DENY_LIST || key->type == KEY_ENTRY_FILTER;
 
 		if (has_patterns && patterns_trim(json_object_get(config->entry, key->name)))
-			upstream_log(config, UPSTREAM_LOG_NOTICE,
-			             "ignoring the spaces around a name in \"%s\"", key->name);
+			upstream_config_warn(config, UPSTREAM_LOG_NOTICE, key->name, NULL,
+			                     "ignoring the spaces around a name in \"%s\"",
+			                     key->name);
 	}
 }
 
 /* Takes ownership of the members of files. */
-static enum status parse_entry(const struct upstream_file *file, const char *name, json_t *entry,
-                               struct entry_files files, struct upstream_config **ret, char *reason)
+static struct upstream_config *parse_entry(const struct upstream_file *file, const char *name,
+                                           json_t *entry, struct entry_files files,
+                                           struct error_list *errors)
 {
 	const uint64_t timeouts = path_io_history()->timeouts;
 	struct upstream_config *config = xcalloc(1, sizeof *config);
-	enum status st;
+	AUTO_ERROR hang = {0};
 
 	queue_init(&config->link);
 	config->file = file;
@@ -496,34 +507,25 @@ static enum status parse_entry(const struct upstream_file *file, const char *nam
 	config->entry = json_deep_copy(entry);
 	config->input_defaults = variables_input_defaults(file->json, entry);
 	trim_filters(config);
-	st = read_entry(config, reason);
-	if (st == ST_OK)
-		st = collect_credentials(config);
+	read_entry(config, errors);
+	upstream_config_require(errors, collect_credentials(config));
 	/* A file that hangs must not pass for a missing one, which can select a default. */
-	if (st != ST_NOMEM && path_io_history()->timeouts != timeouts) {
-		(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read %s: %s",
-		               path_io_history()->path, PATH_IO_NOT_RESPONDING);
-		st = ST_NOT_FOUND;
+	if (path_io_history()->timeouts != timeouts) {
+		error_set(&hang, ST_TIMEOUT, "cannot read %s: %s", path_io_history()->path,
+		          PATH_IO_NOT_RESPONDING);
+		error_list_clear(errors);
+		error_add_copy(errors, NULL, &hang);
 	}
-	if (st == ST_INVALID || st == ST_NOT_FOUND) {
-		redact_pasted_names(json_object_get(entry, "headers"), reason);
-		redact_pasted_names(json_object_get(entry, "env"), reason);
-		redact_pasted_names(json_object_get(json_object_get(entry, "command"), "env"),
-		                    reason);
-	}
-	if (st == ST_OK)
-		*ret = config;
-	else
-		upstream_config_free(config);
-	return st;
+	redact_errors(config, errors);
+	return config;
 }
 
-enum status upstream_config_parse(const struct upstream_file *file, const char *name, json_t *entry,
-                                  struct upstream_config **ret, char *reason)
+struct upstream_config *upstream_config_parse(const struct upstream_file *file, const char *name,
+                                              json_t *entry, struct error_list *errors)
 {
 	const struct entry_files unread = {json_object(), json_object(), json_object()};
 
-	return parse_entry(file, name, entry, unread, ret, reason);
+	return parse_entry(file, name, entry, unread, errors);
 }
 
 enum status upstream_config_reparse(const struct upstream_config *config,
@@ -532,6 +534,13 @@ enum status upstream_config_reparse(const struct upstream_config *config,
 {
 	const struct entry_files copy = {json_copy(files->credentials), json_copy(files->settings),
 	                                 json_copy(files->env_files)};
+	AUTO_ERROR_LIST errors = {0};
+	struct upstream_config *next =
+	    parse_entry(config->file, config->name, config->entry, copy, &errors);
 
-	return parse_entry(config->file, config->name, config->entry, copy, ret, reason);
+	if (errors.n == 0)
+		*ret = next;
+	else
+		upstream_config_free(next);
+	return error_list_format(&errors, NULL, reason, UPSTREAM_REASON_MAX);
 }

@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 
@@ -16,6 +17,9 @@ struct upstream_file;
 #define UPSTREAM_RESERVED_NAME "server-card"
 #define UPSTREAM_RESERVED_MESSAGE \
 	"the name is reserved, because clients look for an MCP server card at /mcp/server-card"
+
+/* Fill file->plain_names, which the functions below need. */
+void upstream_config_index_names(struct upstream_file *file);
 
 /* Return the prefix on /mcp of the entry of file with this name, which the caller frees. Returns
  * NULL if it is invalid. */
@@ -31,16 +35,16 @@ bool upstream_config_has_entry(const struct upstream_config *config, const json_
  */
 bool upstream_config_gains_login(const struct upstream_config *config, const json_t *entry);
 
-/* Read a borrowed entry of file into *ret, which the caller frees with upstream_config_free().
- * Returns ST_OK or ST_NOMEM or, with a message in reason (UPSTREAM_REASON_MAX bytes), ST_INVALID
- * for an error in the entry, ST_NOT_FOUND if it refers to a variable or file that this node lacks,
- * or ST_REFUSED if a top-level filter excludes it. */
-CHECKED enum status upstream_config_parse(const struct upstream_file *file, const char *name,
-                                          json_t *entry, struct upstream_config **ret,
-                                          char *reason);
+/* Read a borrowed entry of file, and add all of its errors to the empty list (config/findings.h).
+ * Their code can also be ST_REFUSED if a top-level filter excludes the entry, ST_TIMEOUT if one of
+ * its files is not responding, or ST_NOMEM. The caller frees the result with
+ * upstream_config_free(). If there are errors, it is incomplete and must not be run. */
+struct upstream_config *upstream_config_parse(const struct upstream_file *file, const char *name,
+                                              json_t *entry, struct error_list *errors);
 
-/* Like upstream_config_parse() for the entry of config, with the borrowed contents in files instead
- * of those on disk. */
+/* Read the entry of config again into *ret, with the borrowed contents in files instead of those on
+ * disk. Returns ST_OK, or the code of an error with its text in reason (UPSTREAM_REASON_MAX bytes).
+ */
 CHECKED enum status upstream_config_reparse(const struct upstream_config *config,
                                             const struct entry_files *files,
                                             struct upstream_config **ret, char *reason);

@@ -1,6 +1,5 @@
 #include "upstream/config/file.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,6 +25,7 @@ struct upstream_file *upstream_file_new(const struct upstream_set *set, const ch
 
 	file->set = set;
 	file->label = file->path = xstrdup(path);
+	file->plain_names = json_object();
 	file->skipped = json_object();
 	file->tool_sets = json_object();
 	file->invalid_tool_sets = json_object();
@@ -42,6 +42,7 @@ void upstream_file_free(struct upstream_file *file)
 	while ((front = QUEUE_FIRST(struct upstream_config, &file->configs, link)) != NULL)
 		upstream_config_free(front);
 	json_decref(file->json);
+	json_decref(file->plain_names);
 	json_decref(file->skipped);
 	json_decref(file->tool_sets);
 	json_decref(file->invalid_tool_sets);
@@ -88,32 +89,26 @@ enum status upstream_file_load(struct upstream_file *file, char reason[UPSTREAM_
 	return ST_INVALID;
 }
 
-static const char mask_error[] =
-    "it contains " SECRET_MASK
-    ", which only `erlmcp-admin apply` accepts: write the value or a ${VARIABLE}";
-
 /* Returns false if out of memory. */
 static bool add_entry(struct upstream_file *file, const char *name, json_t *entry)
 {
+	AUTO_ERROR_LIST errors = {0};
+	struct upstream_config *config = upstream_config_parse(file, name, entry, &errors);
 	char cause[UPSTREAM_REASON_MAX];
-	struct upstream_config *config = NULL;
-	enum status st = secret_mask_occurs(entry)
-	                     ? upstream_config_error(cause, mask_error, "")
-	                     : upstream_config_parse(file, name, entry, &config, cause);
+	AUTO_ERROR_LIST exposure = {0};
+	enum status st;
 
-	if (st == ST_OK && file->refuses_exposure &&
-	    arguments_check_exposure(config, 0, cause) == SECRET_RECOGNIZED) {
-		upstream_config_free(config);
-		st = ST_INVALID;
-	}
+	if (errors.n == 0 && file->refuses_exposure &&
+	    arguments_check_exposure(config, 0, &exposure) == SECRET_RECOGNIZED)
+		error_add_all(&errors, NULL, &exposure);
+	st = error_list_format(&errors, NULL, cause, sizeof cause);
 	if (st == ST_OK) {
-		assert(config != NULL);
 		queue_push(&file->configs, &config->link);
 		return true;
 	}
-	if (st != ST_NOMEM)
-		(void)json_object_set_new(file->skipped, name,
-		                          json_pack("[i, o]", (int)st, json_text(cause)));
+	upstream_config_free(config);
+	(void)json_object_set_new(file->skipped, name,
+	                          json_pack("[i, o]", (int)st, json_text(cause)));
 	return st != ST_NOMEM;
 }
 
@@ -122,16 +117,20 @@ enum status upstream_file_parse(struct upstream_file *file, char reason[UPSTREAM
 	json_t *entries = upstream_config_entries(file->json);
 	const char *name;
 	json_t *entry;
+	AUTO_ERROR_LIST errors = {0};
+	AUTO_ERROR_LIST ignored = {0};
 
-	if (!json_is_null(file->json) &&
-	    upstream_config_check_top_level(file->label, file->json, reason) != ST_OK)
-		return ST_INVALID;
-	if (secret_mask_occurs(file->json) && !secret_mask_occurs(entries)) {
-		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s: %s", file->label, mask_error);
-		return ST_INVALID;
+	if (!json_is_null(file->json))
+		upstream_config_check_top_level(file->json, &errors);
+	if (errors.n > 0)
+		return error_list_format(&errors, file->label, reason, UPSTREAM_REASON_MAX);
+	upstream_config_find_ignored(file->json, &ignored);
+	for (size_t i = 0; i < ignored.n; i++) {
+		error_format(&ignored.items[i], ERROR_FOR_OPERATOR, reason, UPSTREAM_REASON_MAX);
+		file->set->ops.log(file->set->ops.arg, UPSTREAM_LOG_NOTICE, reason);
 	}
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
-	upstream_config_log_ignored(file->json, &file->set->ops);
+	upstream_config_index_names(file);
 	json_object_foreach (entries, name, entry) {
 		if ((!upstream_config_is_disabled(entry) || secret_mask_occurs(entry)) &&
 		    !add_entry(file, name, entry))

@@ -10,20 +10,22 @@
 #include "lib/base/status.h"
 #include "upstream/core/options.h"
 
+struct error_list;
 struct upstream_set;
 
-/* The file and its entries. It owns everything that it points to, except set. */
+/* The file and its entries. It owns everything that it points to, except set and warnings. */
 struct upstream_file {
 	const struct upstream_set *set; /* for its options, log and clock */
 	char *path;                     /* "" if the node has no file */
 	const char *label;              /* for messages: path, or a static string */
-	bool checks_syntax;             /* a missing variable does not end the check of an entry */
+	struct error_list *warnings;    /* takes the place of the log while the file is checked */
 	bool refuses_exposure; /* an entry with a secret in its arguments is invalid; arguments.h */
 	json_t *json;          /* NULL until it is loaded */
 	char *workspace;       /* value of ${workspaceFolder} */
 	bool is_project;       /* see variables_find_workspace() */
 	struct queue configs;  /* a struct upstream_config for each usable entry */
-	json_t *skipped;       /* {NAME: [STATUS, REASON]} for the other enabled entries */
+	json_t *plain_names;   /* {SANITIZED NAME: how many entries have it} */
+	json_t *skipped;       /* {NAME: [CODE, TEXT]} for the other enabled entries */
 	int64_t skipped_ms;    /* when skipped was last replaced */
 	json_t *tool_sets;     /* {NAME: DEFINITION}; see config/tool_sets.h */
 	json_t *invalid_tool_sets; /* {NAME: REASON} for those that are not served */
@@ -56,10 +58,18 @@ enum status upstream_file_reject(const struct upstream_file *file, const char *n
 /* Log each entry in file->skipped and file->invalid_tool_sets. */
 void upstream_file_log_skipped(const struct upstream_file *file);
 
-/* Return the error of upstream_config_parse() for a value in upstream_file.skipped. */
+/* Return whether a value in upstream_file.skipped is due to a file that was not responding. */
+static inline bool skipped_for_hang(const json_t *skip)
+{
+	return json_integer_value(json_array_get(skip, 0)) == ST_TIMEOUT;
+}
+
+/* Return the code of upstream_config_parse() for such a value. A file that was not responding
+ * counts as missing. */
 static inline enum status skipped_status(const json_t *skip)
 {
-	return (enum status)json_integer_value(json_array_get(skip, 0));
+	return skipped_for_hang(skip) ? ST_NOT_FOUND
+	                              : (enum status)json_integer_value(json_array_get(skip, 0));
 }
 
 /* Return the message, borrowed, for a value in upstream_file.skipped. */

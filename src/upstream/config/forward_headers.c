@@ -71,37 +71,34 @@ static const char *find_objection(const json_t *entry, const char *name)
 	return NULL;
 }
 
-enum status forward_headers_check(const json_t *entry, char reason[UPSTREAM_REASON_MAX])
+void forward_headers_check(const json_t *entry, struct error_list *errors)
 {
 	const json_t *names = json_object_get(entry, "forwardHeaders");
 	const json_t *name;
 	size_t i;
+	ERRORS_IN_MEMBER(errors, "forwardHeaders");
 
 	if (names == NULL)
-		return ST_OK;
+		return;
 	if (upstream_config_url(entry) == NULL)
-		return upstream_config_error(
-		    reason, "\"forwardHeaders\" applies only to an upstream with a \"url\"", "");
+		error_add(errors, NULL,
+		          "\"forwardHeaders\" applies only to an upstream with a \"url\"");
 	if (!json_is_array(names) || json_array_size(names) > NAMES_MAX)
-		return upstream_config_error(
-		    reason, "\"forwardHeaders\" must be an array of at most 16 header names", "");
+		error_add(errors, NULL,
+		          "\"forwardHeaders\" must be an array of at most 16 header names");
 	json_array_foreach (names, i, name) {
 		char lowercase[NAME_SIZE];
 		const char *objection;
+		ERRORS_IN_ELEMENT(errors, i);
 
 		if (!normalize_name(name, lowercase))
-			return upstream_config_error(
-			    reason, "\"forwardHeaders\" must contain header names, such as ",
-			    "\"X-Tenant\"");
-		objection = find_objection(entry, lowercase);
-		if (objection != NULL) {
-			(void)snprintf(reason, UPSTREAM_REASON_MAX,
-			               "\"forwardHeaders\" cannot include %s: %s",
-			               json_string_value(name), objection);
-			return ST_INVALID;
-		}
+			error_add(
+			    errors, NULL,
+			    "\"forwardHeaders\" must contain header names, such as \"X-Tenant\"");
+		else if ((objection = find_objection(entry, lowercase)) != NULL)
+			error_add(errors, NULL, "\"forwardHeaders\" cannot include %s: %s",
+			          json_string_value(name), objection);
 	}
-	return ST_OK;
 }
 
 static bool is_printable(const char *text, size_t len)
@@ -164,10 +161,12 @@ enum status forward_headers_validate(const json_t *names, const json_t *headers,
 
 	for (size_t i = 0; i < json_array_size(names); i++) {
 		if (normalize_name(json_array_get(names, i), name) &&
-		    json_is_null(json_object_get(headers, name)))
-			return upstream_config_error(
-			    reason,
-			    "the value of a forwarded header must be printable ASCII: ", name);
+		    json_is_null(json_object_get(headers, name))) {
+			(void)snprintf(
+			    reason, UPSTREAM_REASON_MAX,
+			    "the value of a forwarded header must be printable ASCII: %s", name);
+			return ST_INVALID;
+		}
 	}
 	return ST_OK;
 }

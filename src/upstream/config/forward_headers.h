@@ -3,6 +3,7 @@
 #define UPSTREAM_CONFIG_FORWARD_HEADERS_H
 
 #include "lib/base/buf.h"
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "upstream/core/options.h"
@@ -10,9 +11,9 @@
 struct http_head;
 
 /* Validate "forwardHeaders" in an upstream's entry in the configuration file, if it is present.
- * Returns ST_INVALID with a message in reason if it is malformed, names a header that must not be
- * forwarded, or belongs to a stdio upstream. */
-CHECKED enum status forward_headers_check(const json_t *entry, char reason[UPSTREAM_REASON_MAX]);
+ * Adds an error if it is malformed, names a header that must not be forwarded, or belongs to a
+ * stdio upstream. */
+void forward_headers_check(const json_t *entry, struct error_list *errors);
 
 /* Add the headers of a request that are in names to the object *headers, which is created when
  * needed. Here and below, names is upstream_config.forward_headers. Returns ST_OK or ST_NOMEM. */

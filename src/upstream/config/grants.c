@@ -15,6 +15,7 @@
 #include "lib/os/service_paths.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
+#include "upstream/config/findings.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
@@ -88,11 +89,11 @@ static void check_working_directory(const struct upstream_config *config)
 		return;
 	real = path_io_realpath(config->cwd);
 	if (real != NULL && host_path_is_general(real, getenv("HOME")))
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
+		upstream_config_warn(
+		    config, UPSTREAM_LOG_WARNING, "cwd",
+		    "use one of the server's own, or add what it needs to sandbox.read",
 		    "the sandbox does not grant %.*s, which is the \"cwd\", because it is a "
-		    "general directory; use one of the server's own, or add what it needs to "
-		    "sandbox.read",
+		    "general directory",
 		    QUOTED_PATH_MAX, real);
 	free(real);
 }
@@ -109,18 +110,20 @@ static void check_memory_server(const struct upstream_config *config)
 		    is_listed(config, "write", config->env[i] + strlen(variable)))
 			return;
 	}
-	upstream_log(config, UPSTREAM_LOG_WARNING,
-	             "the sandbox grants no lasting place for its graph; set MEMORY_FILE_PATH in "
-	             "\"env\", and add its directory to sandbox.write");
+	upstream_config_warn(
+	    config, UPSTREAM_LOG_WARNING, "env",
+	    "set MEMORY_FILE_PATH in \"env\", and add its directory to sandbox.write",
+	    "the sandbox grants no lasting place for its graph");
 }
 
 void grants_check_arguments(const struct upstream_config *config)
 {
 	check_working_directory(config);
 	if (grants_find_shared_scratch(config) != NULL)
-		upstream_log(config, UPSTREAM_LOG_WARNING,
-		             "the sandbox grants %s, so each user can read the others' files there",
-		             grants_find_shared_scratch(config));
+		upstream_config_warn(
+		    config, UPSTREAM_LOG_WARNING, "sandbox", NULL,
+		    "the sandbox grants %s, so each user can read the others' files there",
+		    grants_find_shared_scratch(config));
 	for (size_t i = 1; config->sandbox != NULL && config->argv[i] != NULL; i++) {
 		const char *argument = config->argv[i];
 		const char *equals = argument[0] == '-' ? strchr(argument, '=') : NULL;
@@ -131,12 +134,13 @@ void grants_check_arguments(const struct upstream_config *config)
 			check_memory_server(config);
 		if (path[0] == '/' && !is_readable(config, path) &&
 		    needs_grant(path, path == argument))
-			upstream_log(config, UPSTREAM_LOG_WARNING,
-			             "the sandbox does not grant %.*s, which is in \"args\"; %s",
-			             QUOTED_PATH_MAX, path,
-			             is_protected(config, path)
-			                 ? SANDBOX_PROTECTED_ADVICE
-			                 : "add it to \"read\" or \"write\" in \"sandbox\"");
+			upstream_config_warn(
+			    config, UPSTREAM_LOG_WARNING, "args",
+			    is_protected(config, path)
+			        ? SANDBOX_PROTECTED_ADVICE
+			        : "add it to \"read\" or \"write\" in \"sandbox\"",
+			    "the sandbox does not grant %.*s, which is in \"args\"",
+			    QUOTED_PATH_MAX, path);
 	}
 }
 
@@ -267,10 +271,11 @@ static bool may_reach(const struct network_policy *policy, const union address *
 
 /* Does nothing unless word is HOST[:PORT]. */
 static void check_address(const struct upstream_config *config, const struct network_policy *policy,
-                          const char *word)
+                          const char *key, const char *word)
 {
 	const size_t host_len = strcspn(word, ":");
 	char text[QUOTED_PATH_MAX];
+	char fix[2 * QUOTED_PATH_MAX];
 	struct network_rule named;
 
 	if (fnmatch("localhost?(:*)", word, FNM_EXTMATCH) == 0)
@@ -279,14 +284,14 @@ static void check_address(const struct upstream_config *config, const struct net
 		(void)snprintf(text, sizeof text, "169.254.169.254%.16s", word + host_len);
 	else
 		(void)snprintf(text, sizeof text, "%.64s", word);
-	if (network_rule_parse(text, &named) && !may_reach(policy, &named.base, named.first_port))
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
-		    "the sandbox denies connections to %s; if the server needs them, add "
-		    "%s\"%s%s\" to sandbox.network",
-		    word,
-		    json_object_get(config->sandbox, "network") == NULL ? "\"default\" and " : "",
-		    text, named.first_port == 0 ? ":PORT" : "");
+	if (!network_rule_parse(text, &named) || may_reach(policy, &named.base, named.first_port))
+		return;
+	(void)snprintf(
+	    fix, sizeof fix, "if the server needs them, add %s\"%s%s\" to sandbox.network",
+	    json_object_get(config->sandbox, "network") == NULL ? "\"default\" and " : "", text,
+	    named.first_port == 0 ? ":PORT" : "");
+	upstream_config_warn(config, UPSTREAM_LOG_WARNING, key, fix,
+	                     "the sandbox denies connections to %s", word);
 }
 
 static bool is_certificate_variable(const char *text)
@@ -299,7 +304,8 @@ static bool is_certificate_variable(const char *text)
 }
 
 /* text is an argument or NAME=VALUE. */
-static void check_path(const struct upstream_config *config, const char *text, bool is_variable)
+static void check_path(const struct upstream_config *config, const char *key, const char *text,
+                       bool is_variable)
 {
 	const char *path = strchr(text, '/');
 	struct stat st;
@@ -310,32 +316,31 @@ static void check_path(const struct upstream_config *config, const char *text, b
 	    path_io_stat(path, &st) != 0)
 		return;
 	if (S_ISSOCK(st.st_mode) && !is_listed(config, "write", path))
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
-		    "the sandbox denies connections to the socket %.*s; add it to sandbox.write",
-		    QUOTED_PATH_MAX, path);
+		upstream_config_warn(config, UPSTREAM_LOG_WARNING, key, "add it to sandbox.write",
+		                     "the sandbox denies connections to the socket %.*s",
+		                     QUOTED_PATH_MAX, path);
 	else if (is_variable && is_within(path, "/etc", strlen("/etc")) &&
 	         needs_grant(path, false) && !is_readable(config, path) &&
 	         !is_certificate_variable(text))
-		upstream_log(config, UPSTREAM_LOG_WARNING,
-		             "the sandbox does not grant %.*s, which is private; %s",
-		             QUOTED_PATH_MAX, path,
-		             is_protected(config, path) ? SANDBOX_PROTECTED_ADVICE
-		                                        : "add it to sandbox.read");
+		upstream_config_warn(config, UPSTREAM_LOG_WARNING, key,
+		                     is_protected(config, path) ? SANDBOX_PROTECTED_ADVICE
+		                                                : "add it to sandbox.read",
+		                     "the sandbox does not grant %.*s, which is private",
+		                     QUOTED_PATH_MAX, path);
 }
 
 static void check_setting(const struct upstream_config *config, const struct network_policy *policy,
-                          const char *text, bool is_variable)
+                          const char *key, const char *text, bool is_variable)
 {
 	char words[PATH_MAX];
 	char *rest = words;
 
-	check_path(config, text, is_variable);
+	check_path(config, key, text, is_variable);
 	if (fnmatch("*no_proxy=*", text, FNM_CASEFOLD) == 0)
 		return;
 	(void)snprintf(words, sizeof words, "%s", text);
 	while (rest != NULL)
-		check_address(config, policy, strsep(&rest, " ,;=@/?&\"'"));
+		check_address(config, policy, key, strsep(&rest, " ,;=@/?&\"'"));
 }
 
 /* Unlike other variables, those with per-user values grant nothing. */
@@ -348,7 +353,7 @@ static void check_user_variables(const struct upstream_config *config,
 	json_object_foreach (config->user_templates, name, parts) {
 		for (size_t i = 0; i < json_array_size(parts); i++) {
 			if (json_is_string(json_array_get(parts, i)))
-				check_setting(config, policy,
+				check_setting(config, policy, "env",
 				              json_string_value(json_array_get(parts, i)), false);
 		}
 	}
@@ -363,56 +368,82 @@ void grants_check_services(const struct upstream_config *config)
 		return;
 	if (runs_container(config)) {
 		if (rules == NULL && json_object_get(config->sandbox, "write") == NULL)
-			upstream_log(
-			    config, UPSTREAM_LOG_WARNING,
-			    "the sandbox denies connections to the container engine; add its "
-			    "socket to sandbox.write");
+			upstream_config_warn(
+			    config, UPSTREAM_LOG_WARNING, "command",
+			    "add its socket to sandbox.write",
+			    "the sandbox denies connections to the container engine");
 		return;
 	}
 	for (size_t i = 0; i < json_array_size(rules); i++)
 		(void)network_policy_add_rule(&policy, json_string_value(json_array_get(rules, i)));
 	if (json_object_get(config->user_templates, "PATH") != NULL &&
 	    json_object_get(config->sandbox, "read") == NULL)
-		upstream_log(config, UPSTREAM_LOG_WARNING,
-		             "the sandbox does not grant the directories in a per-user \"PATH\"; "
-		             "add them to sandbox.read");
+		upstream_config_warn(
+		    config, UPSTREAM_LOG_WARNING, "env", "add them to sandbox.read",
+		    "the sandbox does not grant the directories in a per-user \"PATH\"");
 	if (policy.offline) /* the operator has decided */
 		return;
 	host_network_add_resolvers(&policy);
 	host_network_add_proxies(&policy, config->env);
 	for (char *const *argument = config->argv + 1; *argument != NULL; argument++)
-		check_setting(config, &policy, *argument, false);
+		check_setting(config, &policy, "args", *argument, false);
 	for (char *const *variable = config->env; *variable != NULL; variable++)
-		check_setting(config, &policy, *variable, true);
+		check_setting(config, &policy, "env", *variable, true);
 	check_user_variables(config, &policy);
 }
 
-void grants_check_replaceable(const struct upstream_config *config,
-                              const struct upstream_config *writer)
+void grants_index_writers(const struct upstream_config *config, json_t *writers)
 {
+	const json_t *paths = json_object_get(config->sandbox, "write");
+
+	for (size_t i = 0; i < json_array_size(paths); i++) {
+		const char *path = json_string_value(json_array_get(paths, i));
+		size_t len = strlen(path);
+
+		while (len > 0 && path[len - 1] == '/')
+			len--;
+		(void)json_object_setn_new_nocheck(writers, path, len, json_string(config->name));
+	}
+}
+
+/* Return the name of an upstream that can write to path, or NULL. */
+static const char *find_writer(const json_t *writers, const char *path)
+{
+	for (size_t len = 0; len == 0 || path[len - 1] != '\0'; len++) {
+		const bool ends_component = path[len] == '/' || path[len] == '\0';
+
+		if (ends_component && json_object_getn(writers, path, len) != NULL)
+			return json_string_value(json_object_getn(writers, path, len));
+	}
+	return NULL;
+}
+
+void grants_check_replaceable(const struct upstream_config *config, const json_t *writers)
+{
+	const char *writer;
 	char path[PATH_MAX];
 	struct stat st;
 
-	if (config->sandbox == NULL || json_object_get(writer->sandbox, "write") == NULL)
+	if (config->sandbox == NULL)
 		return;
-	if (is_listed(writer, "write", config->argv[0]) &&
-	    !is_listed(config, "write", config->argv[0]))
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
+	writer = find_writer(writers, config->argv[0]);
+	if (writer != NULL && !is_listed(config, "write", config->argv[0]))
+		upstream_config_warn(
+		    config, UPSTREAM_LOG_WARNING, "command", "move it out of that sandbox.write",
 		    "the users of %s can replace \"command\", so the sandbox does not follow its "
-		    "links or \"#!\" line; move it out of that sandbox.write",
-		    writer->name);
+		    "links or \"#!\" line",
+		    writer);
 	(void)snprintf(path, sizeof path, "%s", config->cwd == NULL ? "" : config->cwd);
-	for (char *slash; (slash = strrchr(path, '/')) != NULL;) {
-		const bool is_link = path_io_lstat(path, &st) == 0 && S_ISLNK(st.st_mode);
-
+	for (char *slash; (slash = strrchr(path, '/')) != NULL; *slash = '\0') {
 		*slash = '\0';
-		if (is_link && is_listed(writer, "write", path))
-			upstream_log(config, UPSTREAM_LOG_WARNING,
-			             "the server cannot start, because \"cwd\" has a symbolic link "
-			             "that the users "
-			             "of %s can change; set it to the link's target",
-			             writer->name);
+		writer = find_writer(writers, path);
+		*slash = '/';
+		if (writer != NULL && path_io_lstat(path, &st) == 0 && S_ISLNK(st.st_mode))
+			upstream_config_warn(
+			    config, UPSTREAM_LOG_WARNING, "cwd", "set it to the link's target",
+			    "the server cannot start, because \"cwd\" has a symbolic link "
+			    "that the users of %s can change",
+			    writer);
 	}
 }
 

@@ -21,10 +21,11 @@ void grants_check_arguments(const struct upstream_config *config);
  * resolved. */
 void grants_check_services(const struct upstream_config *config);
 
-/* Likewise if the users of writer, which may be config itself, could redirect the working directory
- * or the program of config, so that the sandbox does not follow them. */
-void grants_check_replaceable(const struct upstream_config *config,
-                              const struct upstream_config *writer);
+/* Add the paths that config may write to the object writers, as {PATH: UPSTREAM}. */
+void grants_index_writers(const struct upstream_config *config, json_t *writers);
+/* Warn if the users of one of these writers, which may be config itself, could redirect the working
+ * directory or the program of config, so that the sandbox does not follow them. */
+void grants_check_replaceable(const struct upstream_config *config, const json_t *writers);
 
 /* Return a new, printable string that names the paths in "read" and "write" that cannot take effect
  * on this host, and those in the command line that systemd hides. It gives the reasons, and redacts

@@ -4,8 +4,8 @@
 
 #include <stdbool.h>
 
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
-#include "lib/base/status.h"
 
 struct upstream_config;
 
@@ -14,9 +14,12 @@ struct upstream_config;
 const json_t *upstream_config_url(const json_t *entry);
 
 /* Read an HTTP upstream's URL, transport type and credentials from its configuration entry,
- * substituting variables. Returns ST_OK, ST_NOMEM, or ST_INVALID or ST_NOT_FOUND (see
- * variables_expand()) with a message in reason (UPSTREAM_REASON_MAX bytes). */
-CHECKED enum status upstream_read_http_config(struct upstream_config *config, char *reason);
+ * substituting variables. Errors are added as config/findings.h describes. */
+void upstream_read_http_config(struct upstream_config *config, struct error_list *errors);
+
+/* Return whether a result of variables_expand() is an HTTP URL or, unless it is complete, begins
+ * like one. */
+bool upstream_config_may_be_url(const char *text, bool is_complete);
 
 /* Return whether the "oauth" of a normalized entry asks for each user's login. A malformed one
  * does, because ignoring it would let calls run without a login. */

@@ -14,6 +14,7 @@
 #include "upstream/config/literals.h"
 #include "upstream/config/pins.h"
 #include "upstream/config/variables.h"
+#include "upstream/core/options.h"
 
 /* Where the relative paths of the original file start. */
 struct origin {
@@ -181,13 +182,16 @@ static void anchor_entry(const struct origin *origin, json_t *entry)
 json_t *servers_import(const char *path)
 {
 	char reason[UPSTREAM_REASON_MAX];
+	AUTO_ERROR_LIST errors = {0};
 	json_auto_t *document = pins_load_servers_file(path, reason, sizeof reason);
 	struct origin origin = {0};
 	bool has_literals = false;
 	const char *name;
 	json_t *entry;
 
-	if (document == NULL || upstream_config_check_top_level(path, document, reason) != ST_OK) {
+	if (document != NULL)
+		upstream_config_check_top_level(document, &errors);
+	if (document == NULL || error_list_format(&errors, path, reason, sizeof reason) != ST_OK) {
 		(void)fprintf(stderr, "erlmcp: %s\n", reason);
 		return NULL;
 	}

@@ -14,6 +14,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/entry_keys.h"
 #include "upstream/config/file.h"
+#include "upstream/config/findings.h"
 #include "upstream/config/http.h"
 #include "upstream/config/pins.h"
 #include "upstream/config/tool_sets.h"
@@ -52,7 +53,7 @@ static bool is_number_between(const json_t *value, double min, double max)
 	       json_number_value(value) <= max;
 }
 
-static enum status check_value(const struct entry_key *key, const json_t *value, char *reason)
+static void check_value(const struct entry_key *key, const json_t *value, struct error_list *errors)
 {
 	const char *expected;
 
@@ -73,14 +74,13 @@ static enum status check_value(const struct entry_key *key, const json_t *value,
 	else if (key->type == KEY_DENY_LIST && !is_pattern_list(value, false))
 		expected = "an array of tool name patterns without \"!\", such as [\"delete_*\"]";
 	else
-		return ST_OK;
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"%s\" must be %s", key->name, expected);
-	return ST_INVALID;
+		return;
+	error_add(errors, NULL, "\"%s\" must be %s", key->name, expected);
 }
 
-static const char unenforced_restriction[] =
-    "looks like a restriction that would not be enforced; remove it, and use \"tools\" to allow "
-    "tools or \"disabledTools\" to deny them";
+#define UNENFORCED "looks like a restriction that would not be enforced"
+#define UNENFORCED_FIX \
+	"remove it, and use \"tools\" to allow tools or \"disabledTools\" to deny them"
 
 static bool is_comment_key(const char *name)
 {
@@ -179,8 +179,8 @@ static const char *find_nested_key(json_t *value, const json_t *skipped,
 }
 
 /* key is NULL if name is unknown. Of the known keys, only "oauth" ignores arbitrary members. */
-static enum status check_nested_keys(const struct entry_key *key, const char *name, json_t *value,
-                                     char *reason)
+static void check_nested_keys(const struct entry_key *key, const char *name, json_t *value,
+                              struct error_list *errors)
 {
 	const char *nested = NULL;
 
@@ -189,40 +189,46 @@ static enum status check_nested_keys(const struct entry_key *key, const char *na
 	else if (key == NULL && !is_comment_key(name) && !resembles_restriction(name, value))
 		nested = find_nested_key(value, NULL, is_nested_restriction);
 	if (nested == NULL)
-		return ST_OK;
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"%.64s\" in \"%.64s\" %s", nested, name,
-	               unenforced_restriction);
-	return ST_INVALID;
+		return;
+	error_add(errors, nested, "\"%.64s\" in \"%.64s\" " UNENFORCED, nested, name);
+	error_add_fix(errors, UNENFORCED_FIX);
 }
 
-static enum status check_unknown_key(const struct upstream_config *config, const char *name,
-                                     const json_t *value, char *reason)
+static void check_unknown_key(const struct upstream_config *config, const char *name, json_t *value,
+                              struct error_list *errors)
 {
 	const char *nearest = spelling_nearest(name, entry_key_name, entry_key_count);
 
-	if (strcmp(name, "enforce") == 0 && pins_of(config->entry) != NULL)
-		return upstream_config_error(
-		    reason, "\"enforce\" has no effect here; move it into \"pins\"", "");
+	if (strcmp(name, "enforce") == 0 && pins_of(config->entry) != NULL) {
+		error_add(errors, NULL, "\"enforce\" has no effect here");
+		error_add_fix(errors, "move it into \"pins\"");
+		return;
+	}
 	if (strcmp(name, "auth") == 0 && !json_is_null(value)) {
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
-		    "ignoring unknown key \"auth\"; use \"oauth\" to require each user's login");
-		return ST_OK;
+		upstream_config_warn(config, UPSTREAM_LOG_WARNING, name,
+		                     "use \"oauth\" to require each user's login",
+		                     "ignoring unknown key \"auth\"");
+		return;
 	}
 	if (is_ignorable_key(name, value) ||
 	    (nearest == NULL && !resembles_restriction(name, value))) {
-		upstream_log(config, UPSTREAM_LOG_NOTICE, "ignoring unknown key \"%.64s\"", name);
-		return ST_OK;
+		upstream_config_warn(config, UPSTREAM_LOG_NOTICE, name, NULL,
+		                     "ignoring unknown key \"%.64s\"", name);
+		return;
 	}
 	/* "disallowedTools" is closest to "allowedTools", which would invert the list. */
-	if (nearest != NULL && (entry_key_find(entry_keys, nearest)->type != KEY_ALLOW_LIST ||
-	                        spelling_distance(name, nearest) == 1))
-		(void)snprintf(reason, UPSTREAM_REASON_MAX,
-		               "unknown key \"%.64s\" (did you mean \"%s\"?)", name, nearest);
-	else
-		(void)snprintf(reason, UPSTREAM_REASON_MAX, "unknown key \"%.64s\" %s", name,
-		               unenforced_restriction);
-	return ST_INVALID;
+	if (nearest == NULL || (entry_key_find(entry_keys, nearest)->type == KEY_ALLOW_LIST &&
+	                        spelling_distance(name, nearest) != 1)) {
+		error_add(errors, NULL, "unknown key \"%.64s\" " UNENFORCED, name);
+		error_add_fix(errors, UNENFORCED_FIX);
+		return;
+	}
+	error_add(errors, NULL, "unknown key \"%.64s\"", name);
+	error_add_fix(errors, "did you mean \"%s\"?", nearest);
+	if (json_object_get(config->entry, nearest) == NULL) {
+		check_value(entry_key_find(entry_keys, nearest), value, errors);
+		(void)json_object_set(config->entry, nearest, value);
+	}
 }
 
 /* Serializers write null for an unset field. For an allow list or a switch, null could also mean
@@ -259,29 +265,30 @@ static void log_if_unused(const struct upstream_config *config, const char *name
 		return; /* it becomes the entry's login_problem */
 	if (size == 0 && !json_is_number(value) && !json_is_boolean(value))
 		return;
-	upstream_log(config, UPSTREAM_LOG_NOTICE,
-	             "ignoring \"%s\", which has no effect in an entry with a %s; remove it", name,
-	             url == NULL ? "command" : "URL");
+	upstream_config_warn(config, UPSTREAM_LOG_NOTICE, name, "remove it",
+	                     "ignoring \"%s\", which has no effect in an entry with a %s", name,
+	                     url == NULL ? "command" : "URL");
 }
 
-enum status upstream_check_keys(const struct upstream_config *config, const json_t *url,
-                                char *reason)
+void upstream_check_keys(const struct upstream_config *config, struct error_list *errors)
 {
+	json_auto_t *written = json_copy(config->entry);
 	const char *name;
 	json_t *value;
 
-	json_object_foreach (config->entry, name, value) {
+	json_object_foreach (written, name, value) {
 		const struct entry_key *key = entry_key_find_own(entry_keys, name);
-		enum status st = check_nested_keys(key, name, value, reason);
+		const size_t before = errors->n;
+		ERRORS_IN_MEMBER(errors, name);
 
-		if (st == ST_OK)
-			st = key != NULL ? check_value(key, value, reason)
-			                 : check_unknown_key(config, name, value, reason);
-		if (st != ST_OK)
-			return st;
-		log_if_unused(config, name, value, url);
+		check_nested_keys(key, name, value, errors);
+		if (key != NULL)
+			check_value(key, value, errors);
+		else if (errors->n == before)
+			check_unknown_key(config, name, value, errors);
+		if (errors->n == before)
+			log_if_unused(config, name, value, upstream_config_url(written));
 	}
-	return ST_OK;
 }
 
 /* Whether name is the camelCase key in any naming style, such as snake_case. */

@@ -8,6 +8,7 @@
 
 #include <stdbool.h>
 
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "mcp/catalog.h"
@@ -16,12 +17,10 @@ struct upstream_config;
 
 /* Remove the known keys whose value is null, unless that could mean "none" or "off". */
 void upstream_remove_null_keys(json_t *entry);
-/* Validate the keys of config->entry and log those that are ignored. url is the entry's
- * upstream_config_url(). Returns ST_INVALID, with the
- * fix in reason (UPSTREAM_REASON_MAX bytes), for a wrong type, a likely typo or an unsupported
- * restriction. */
-CHECKED enum status upstream_check_keys(const struct upstream_config *config, const json_t *url,
-                                        char *reason);
+/* Validate the keys of config->entry and report those that are ignored. Adds an error for a wrong
+ * type, a likely typo or an unsupported restriction. A typo is also corrected in the entry, so that
+ * the key is not reported as missing too. */
+void upstream_check_keys(const struct upstream_config *config, struct error_list *errors);
 /* Return whether a top-level key, or its member unless that is NULL, is a list of server names that
  * is enforced. */
 bool upstream_config_is_server_list(const char *name, const char *member);

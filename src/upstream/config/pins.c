@@ -6,11 +6,13 @@
 
 #include <openssl/sha.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/payload.h"
 #include "upstream/config/config.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/pin_form.h"
+#include "upstream/core/options.h"
 #include "upstream/provider/jsonc.h"
 
 #define DIGEST_PREFIX "sha256:"
@@ -122,26 +124,26 @@ static bool has_digests(const json_t *pins)
 	return false;
 }
 
-enum status pins_check(const json_t *entry, char *reason)
+void pins_check(const json_t *entry, struct error_list *errors)
 {
 	json_t *pins = pins_of(entry);
+	bool is_valid = true;
 	const char *key;
 	json_t *value;
+	ERRORS_IN_MEMBER(errors, "pins");
 
 	json_object_foreach (pins, key, value) {
-		const char *error = find_member_error(key, value);
+		const char *problem = find_member_error(key, value);
 
-		if (error != NULL) {
-			(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"%.64s\" in \"pins\" %s", key,
-			               error);
-			return ST_INVALID;
-		}
+		if (problem != NULL)
+			error_add(errors, key, "\"%.64s\" in \"pins\" %s", key, problem);
+		is_valid = is_valid && problem == NULL;
 	}
-	if (pins == NULL || has_digests(pins))
-		return ST_OK;
-	return upstream_config_error(
-	    reason, "\"pins\" must be an object such as {\"file\": \"NAME.pins.json\"}; ",
-	    PIN_FILE_FIX);
+	if (pins == NULL || !is_valid || has_digests(pins))
+		return;
+	error_add(errors, NULL,
+	          "\"pins\" must be an object such as {\"file\": \"NAME.pins.json\"}");
+	error_add_fix(errors, PIN_FILE_FIX);
 }
 
 /* --- Pin files -------------------------------------------------------------------------------- */
@@ -158,7 +160,7 @@ static bool is_definition_list(enum pin_kind kind, const json_t *list)
 	return json_is_array(list);
 }
 
-json_t *pin_file_load(const char *path, char *error, size_t cap)
+json_t *pin_file_load(const char *path, struct error *error)
 {
 	char cause[UPSTREAM_REASON_MAX];
 	json_auto_t *file = jsonc_load_file(path, cause, sizeof cause);
@@ -170,12 +172,13 @@ json_t *pin_file_load(const char *path, char *error, size_t cap)
 	if (is_valid)
 		return json_incref(file);
 	if (file == NULL)
-		(void)snprintf(error, cap, "%s; " PIN_FILE_FIX, cause);
+		error_set(error, ST_INVALID, "%s", cause);
 	else
-		(void)snprintf(error, cap,
-		               "%s: expected exactly the arrays \"tools\", \"prompts\" and "
-		               "\"instructions\", with named definitions and texts; " PIN_FILE_FIX,
-		               path);
+		error_set(error, ST_INVALID,
+		          "%s: expected exactly the arrays \"tools\", \"prompts\" and "
+		          "\"instructions\", with named definitions and texts",
+		          path);
+	error_set_fix(error, PIN_FILE_FIX);
 	return NULL;
 }
 
@@ -195,46 +198,56 @@ static void add_digests(json_t *pins, enum pin_kind kind, const json_t *definiti
 	}
 }
 
-static bool replace_file_with_digests(json_t *pins, const char *servers_path, char *error,
-                                      size_t cap)
+static void replace_file_with_digests(json_t *pins, const char *servers_path,
+                                      struct error_list *errors)
 {
 	const char *written = json_get_str(pins, "file");
 	const char *slash = written[0] == '/' ? NULL : strrchr(servers_path, '/');
-	AUTO_BUF path = buf_with_limit(SIZE_MAX);
+	AUTO_ERROR error = {0};
 	json_auto_t *file = NULL;
+	char *path;
+	ERRORS_IN_MEMBER(errors, "pins");
 
 	if (has_digests(pins)) {
-		(void)snprintf(error, cap,
-		               "it has both \"file\" and digests; remove \"tools\", \"prompts\" "
-		               "and \"instructions\" from it");
-		return false;
+		error_add(errors, NULL, "it has both \"file\" and digests");
+		error_add_fix(errors, "remove \"tools\", \"prompts\" and \"instructions\" from it");
+		(void)json_object_del(pins, "file");
+		return;
 	}
-	(void)snprintf(error, cap, "%s", status_text(ST_NOMEM));
-	buf_printf(&path, "%.*s%s", slash == NULL ? 0 : (int)(slash + 1 - servers_path),
-	           servers_path, written);
-	if (buf_text(&path) != NULL)
-		file = pin_file_load(buf_text(&path), error, cap);
+	path = xasprintf("%.*s%s", slash == NULL ? 0 : (int)(slash + 1 - servers_path),
+	                 servers_path, written);
+	file = pin_file_load(path, &error);
+	free(path);
 	if (file == NULL)
-		return false;
+		error_add_copy(errors, NULL, &error);
 	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++)
 		add_digests(pins, kind, json_object_get(file, pin_kind_key(kind)));
-	return json_object_del(pins, "file") == 0;
+	(void)json_object_del(pins, "file");
 }
 
-bool pins_resolve_files(json_t *document, const char *path, char *error, size_t cap)
+void pins_read_files(json_t *document, const char *path, struct error_list *errors)
 {
-	char cause[2 * UPSTREAM_REASON_MAX];
+	char label[UPSTREAM_NAME_MAX];
 	const char *name;
 	json_t *entry;
 
 	json_object_foreach (upstream_config_entries(document), name, entry) {
-		if (json_opt_str(pins_of(entry), "file") != NULL &&
-		    !replace_file_with_digests(pins_of(entry), path, cause, sizeof cause)) {
-			(void)snprintf(error, cap, "%s: \"pins\" of %.64s: %s", path, name, cause);
-			return false;
-		}
+		AUTO_ERROR_LIST found = {0};
+
+		if (json_opt_str(pins_of(entry), "file") == NULL)
+			continue;
+		replace_file_with_digests(pins_of(entry), path, &found);
+		(void)snprintf(label, sizeof label, "\"pins\" of %.64s", name);
+		upstream_config_add_for_entry(errors, document, name, label, &found);
 	}
-	return true;
+}
+
+bool pins_resolve_files(json_t *document, const char *path, char *error, size_t cap)
+{
+	AUTO_ERROR_LIST errors = {0};
+
+	pins_read_files(document, path, &errors);
+	return error_list_format(&errors, path, error, cap) == ST_OK;
 }
 
 json_t *pins_load_servers_file(const char *path, char *error, size_t cap)

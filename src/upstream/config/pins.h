@@ -14,8 +14,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
-#include "lib/base/status.h"
 
 /* What can be pinned. */
 enum pin_kind { PIN_TOOL, PIN_PROMPT, PIN_INSTRUCTIONS, PIN_KINDS };
@@ -43,17 +43,18 @@ json_t *pins_find(const json_t *pins, enum pin_kind kind, const char *name);
 struct pin_digest pins_effective_digest(const json_t *pins, enum pin_kind kind,
                                         const json_t *definition, const char *home);
 
-/* Validate the "pins" of an entry, if any. Returns ST_OK, or ST_INVALID with the fix in reason
- * (UPSTREAM_REASON_MAX bytes). */
-CHECKED enum status pins_check(const json_t *entry, char *reason);
+/* Add the errors in the "pins" of an entry, if it has any. */
+void pins_check(const json_t *entry, struct error_list *errors);
 
-/* Read and validate a pin file. Returns a new reference, or NULL with a message in the cap bytes at
- * error. */
-json_t *pin_file_load(const char *path, char *error, size_t cap);
+/* Read and validate a pin file. Returns a new reference, or NULL with the cause in *error. */
+json_t *pin_file_load(const char *path, struct error *error);
 
 /* Replace each pin file that a servers document names with its digests. Relative paths start at the
- * directory of path, the servers file. Any other document, or NULL, stays unchanged. Returns false
- * with a message in error (cap bytes) if a pin file cannot be loaded. */
+ * directory of path, the servers file. Any other document, or NULL, stays unchanged. Adds an error
+ * for each pin file that cannot be loaded; the document must then not be used. */
+void pins_read_files(json_t *document, const char *path, struct error_list *errors);
+
+/* Likewise, but return false with the first error in error (cap bytes). */
 CHECKED bool pins_resolve_files(json_t *document, const char *path, char *error, size_t cap);
 
 /* Load a file with jsonc_load_without_base() and pins_resolve_files(). Returns a new reference, or

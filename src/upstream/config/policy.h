@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "lib/base/status.h"
+#include "lib/base/error_list.h"
 
 struct upstream_config;
 
@@ -17,9 +17,8 @@ struct upstream_policy {
 	bool checks_results; /* the engine is asked again, with the result */
 };
 
-/* Set config->policy if the entry has a "policy", substituting variables. Returns ST_OK, ST_NOMEM,
- * or ST_INVALID or ST_NOT_FOUND (see variables_expand()) with a message in reason
- * (UPSTREAM_REASON_MAX bytes). */
-CHECKED enum status upstream_read_policy_config(struct upstream_config *config, char *reason);
+/* Set config->policy if the entry has a "policy", substituting variables. Errors are added as
+ * config/findings.h describes. */
+void upstream_read_policy_config(struct upstream_config *config, struct error_list *errors);
 
 #endif

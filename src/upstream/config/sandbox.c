@@ -36,105 +36,108 @@ json_t *upstream_absolute_path(const struct upstream_file *file, const char *pat
 
 /* --- The setting ------------------------------------------------------------------------------ */
 
-static enum status read_paths(struct upstream_config *config, const char *key, const json_t *list,
-                              char *reason)
+static void read_paths(struct upstream_config *config, const char *key, const json_t *list,
+                       struct error_list *errors)
 {
 	static const char expected[] = "expected an array of at most 256 paths in \"sandbox\".";
 	json_t *paths = json_array();
-	enum status st = ST_OK;
 
 	(void)json_object_set_new(config->sandbox, key, paths);
-	if (strcmp(key, "read") != 0 && strcmp(key, "write") != 0)
-		return upstream_config_error(
-		    reason,
-		    "\"sandbox\" can contain only \"read\", \"write\" and \"network\", not ", key);
-	if (!json_is_array(list) || json_array_size(list) > PATHS_MAX)
-		return upstream_config_error(reason, expected, key);
-	for (size_t i = 0; st == ST_OK && i < json_array_size(list); i++) {
+	if (!json_is_array(list) || json_array_size(list) > PATHS_MAX) {
+		error_add(errors, NULL, "%s%s", expected, key);
+		return;
+	}
+	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *item = json_array_get(list, i);
 		char *path = NULL;
+		ERRORS_IN_ELEMENT(errors, i);
 
 		if (json_is_string(item))
-			st = variables_expand(config, item, "sandbox", &path, reason);
-		if (st == ST_OK && (path == NULL || path[0] == '\0'))
-			st = upstream_config_error(reason, expected, key);
-		else if (st == ST_OK)
+			variables_expand(config, item, "sandbox", &path, errors);
+		if (path == NULL || path[0] == '\0')
+			error_add(errors, NULL, "%s%s", expected, key);
+		else
 			(void)json_array_append_new(paths,
 			                            upstream_absolute_path(config->file, path));
 		free(path);
 	}
-	return st;
 }
 
-static enum status read_network(struct upstream_config *config, const json_t *list, char *reason)
+static void read_network(struct upstream_config *config, const json_t *list,
+                         struct error_list *errors)
 {
 	static const char expected[] =
 	    "\"sandbox\".network must be false or an array of at most 64 rules such as "
 	    "\"default\", \"127.0.0.1:5432\", \"0.0.0.0/0:443\", \"[::1]:80\" or "
 	    "\"[fd00::/8]:8000-8999\", without host names";
 	json_t *rules = json_array();
-	enum status st = ST_OK;
 
 	(void)json_object_set_new(config->sandbox, "network", rules);
 	if (!json_is_false(list) &&
-	    (!json_is_array(list) || json_array_size(list) > NETWORK_RULES_MAX))
-		return upstream_config_error(reason, expected, "");
+	    (!json_is_array(list) || json_array_size(list) > NETWORK_RULES_MAX)) {
+		error_add(errors, NULL, "%s", expected);
+		return;
+	}
 	if (json_array_size(list) == 0)
 		(void)json_array_append_new(rules, json_string(NETWORK_NONE));
-	for (size_t i = 0; st == ST_OK && i < json_array_size(list); i++) {
+	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *item = json_array_get(list, i);
 		struct network_rule rule;
 		char *text = NULL;
+		ERRORS_IN_ELEMENT(errors, i);
 
-		if (json_is_string(item))
-			st = variables_expand(config, item, "sandbox", &text, reason);
-		if (st == ST_OK && (text == NULL || (strcmp(text, NETWORK_DEFAULT) != 0 &&
-		                                     !network_rule_parse(text, &rule))))
-			st = upstream_config_error(reason, expected, "");
-		else if (st == ST_OK && json_array_append_new(rules, json_string(text)) != 0)
-			st = ST_NOMEM;
+		if (!json_is_string(item) ||
+		    variables_expand(config, item, "sandbox", &text, errors)) {
+			if (text != NULL &&
+			    (strcmp(text, NETWORK_DEFAULT) == 0 || network_rule_parse(text, &rule)))
+				(void)json_array_append_new(rules, json_string(text));
+			else
+				error_add(errors, NULL, "%s", expected);
+		}
 		free(text);
 	}
-	return st;
 }
 
-enum status upstream_read_sandbox_config(struct upstream_config *config, char *reason)
+void upstream_read_sandbox_config(struct upstream_config *config, struct error_list *errors)
 {
 	const struct upstream_sandbox_options *options = &config->file->set->options.sandbox;
 	json_t *setting = json_object_get(config->entry, "sandbox");
-	enum status st = ST_OK;
 	const char *key;
 	json_t *list;
+	ERRORS_IN_MEMBER(errors, "sandbox");
 
 	if (json_is_false(setting) ||
 	    (setting == NULL && (config->url != NULL || !options->by_default)))
-		return ST_OK;
-	if (config->url != NULL)
-		return upstream_config_error(
-		    reason, "\"sandbox\" applies only to an upstream with a \"command\"; remove it",
-		    "");
+		return;
+	if (config->url != NULL) {
+		error_add(errors, NULL,
+		          "\"sandbox\" applies only to an upstream with a \"command\"");
+		error_add_fix(errors, "remove it");
+		return;
+	}
 	if (setting != NULL && !json_is_true(setting) && !json_is_object(setting))
-		return upstream_config_error(
-		    reason,
-		    "\"sandbox\" must be true, false or an object such as "
-		    "{\"read\": [\"/srv/docs\"], \"write\": [\"/srv/notes\"]}",
-		    "");
+		error_add(errors, NULL,
+		          "\"sandbox\" must be true, false or an object such as "
+		          "{\"read\": [\"/srv/docs\"], \"write\": [\"/srv/notes\"]}");
 	config->sandbox = json_object();
 	json_object_foreach (setting, key, list) {
-		if (st == ST_OK && strcmp(key, "network") == 0)
-			st = read_network(config, list, reason);
-		else if (st == ST_OK)
-			st = read_paths(config, key, list, reason);
+		ERRORS_IN_MEMBER(errors, key);
+
+		if (strcmp(key, "network") == 0)
+			read_network(config, list, errors);
+		else if (strcmp(key, "read") == 0 || strcmp(key, "write") == 0)
+			read_paths(config, key, list, errors);
+		else
+			error_add(errors, NULL,
+			          "\"sandbox\" can contain only \"read\", \"write\" and "
+			          "\"network\", not %.200s",
+			          key);
 	}
-	if (st == ST_OK && options->problem != NULL) {
-		(void)snprintf(
-		    reason, UPSTREAM_REASON_MAX,
-		    "cannot sandbox this upstream: %s. Otherwise, set \"sandbox\": false "
-		    "in its entry to run it with full access to this node",
-		    options->problem);
-		return ST_INVALID;
-	}
-	return st;
+	if (options->problem != NULL)
+		error_add(errors, NULL,
+		          "cannot sandbox this upstream: %s. Otherwise, set \"sandbox\": false "
+		          "in its entry to run it with full access to this node",
+		          options->problem);
 }
 
 /* --- Secret files ----------------------------------------------------------------------------- */
@@ -176,20 +179,19 @@ static bool may_exist(const char *path)
 /* A path whose variables cannot be expanded names no file on this node. */
 static bool protect_path(json_t *paths, struct upstream_config *scratch, const json_t *value)
 {
-	char reason[UPSTREAM_REASON_MAX];
+	AUTO_ERROR_LIST errors = {0};
 	char *path = NULL;
-	const enum status st = json_string_length(value) == 0
-	                           ? ST_NOT_FOUND
-	                           : variables_expand(scratch, value, "path", &path, reason);
+	const bool is_known = json_string_length(value) > 0 &&
+	                      variables_expand(scratch, value, "path", &path, &errors);
 
-	if (st == ST_OK && path[0] != '\0')
+	if (is_known && path[0] != '\0')
 		add_secret_path(paths, scratch->file, path);
 	/* A relative "tokenFile" starts at the node's working directory. */
-	if (st == ST_OK && value == json_object_get(scratch->entry, "tokenFile") &&
-	    path[0] != '/' && may_exist(path))
+	if (is_known && value == json_object_get(scratch->entry, "tokenFile") && path[0] != '/' &&
+	    may_exist(path))
 		(void)json_object_set_new_nocheck(paths, path, json_true());
 	free(path);
-	return st != ST_NOMEM;
+	return errors.status != ST_NOMEM;
 }
 
 /* Protect the paths of ${file:PATH} and ${user:file:PATH}, also inside defaults. */

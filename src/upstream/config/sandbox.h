@@ -3,6 +3,7 @@
 #ifndef UPSTREAM_CONFIG_SANDBOX_H
 #define UPSTREAM_CONFIG_SANDBOX_H
 
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 
@@ -10,10 +11,9 @@ struct upstream_config;
 struct upstream_file;
 struct upstream_set;
 
-/* Read "sandbox" from the entry into config->sandbox. Returns ST_INVALID if it is malformed or the
- * kernel cannot enforce it, or the errors of variables_expand(), with a message in reason
- * (UPSTREAM_REASON_MAX bytes). */
-CHECKED enum status upstream_read_sandbox_config(struct upstream_config *config, char *reason);
+/* Read "sandbox" from the entry into config->sandbox. Adds an error if it is malformed or the
+ * kernel cannot enforce it, and those of variables_expand(). */
+void upstream_read_sandbox_config(struct upstream_config *config, struct error_list *errors);
 
 /* Add the path of the file and the secret files that its entries refer to, including disabled and
  * invalid entries, as keys to the object paths. Returns ST_OK or ST_NOMEM. */

@@ -27,6 +27,11 @@ CHECKED bool secret_mask_collect(const json_t *entry, json_t **secrets);
  * count. Either document may be NULL. */
 json_t *secret_mask_find_secrets(json_t *document, const json_t *stored);
 
+/* The error for a mask in a file that a node reads. */
+#define SECRET_MASK_MESSAGE        \
+	"it contains " SECRET_MASK \
+	", which only `erlmcp-admin apply` accepts: write the value or a ${VARIABLE}"
+
 /* Return whether a mask occurs anywhere in value, which may be NULL. True if it is not UTF-8. */
 bool secret_mask_occurs(const json_t *value);
 

@@ -3,8 +3,8 @@
 #ifndef UPSTREAM_CONFIG_TOOL_SETS_H
 #define UPSTREAM_CONFIG_TOOL_SETS_H
 
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
-#include "lib/base/status.h"
 #include "upstream/core/options.h"
 
 /* The top-level key that holds the definitions by name. */
@@ -12,11 +12,11 @@
 
 struct upstream_file;
 
-/* Validate a borrowed definition against the entries of the loaded file. Returns ST_OK, or
- * ST_INVALID with a message in reason. Every unknown key is an error, because it may be meant as
- * a restriction. */
-CHECKED enum status tool_set_check(const struct upstream_file *file, const char *name,
-                                   json_t *definition, char reason[UPSTREAM_REASON_MAX]);
+/* Validate a borrowed definition against the entries of the loaded file. Every unknown key is an
+ * error, because it may be meant as a restriction. The paths of the errors start at the definition.
+ */
+void tool_set_check(const struct upstream_file *file, const char *name, json_t *definition,
+                    struct error_list *errors);
 
 /* Sort the definitions of the loaded file into file->tool_sets and file->invalid_tool_sets. */
 void tool_sets_parse(struct upstream_file *file);

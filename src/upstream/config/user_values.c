@@ -37,6 +37,7 @@
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
+#include "upstream/config/findings.h"
 #include "upstream/config/sandbox.h"
 #include "upstream/config/unversioned.h"
 #include "upstream/config/variables.h"
@@ -95,39 +96,32 @@ bool user_values_has_reference(const struct upstream_config *config, const json_
 	       variables_find_user_reference(json_string_value(value), NULL) != NULL;
 }
 
-/* Return the expansion of len bytes of text as a new JSON string in *ret. */
-static enum status expand_part(struct upstream_config *config, const char *text, size_t len,
-                               json_t **ret, char *reason)
+/* Return the expansion of len bytes of text as a new JSON string. */
+static json_t *expand_part(struct upstream_config *config, const char *text, size_t len,
+                           struct error_list *errors)
 {
-	json_auto_t *part = json_stringn_nocheck(text, len);
-	char *expanded = NULL;
-	enum status st =
-	    variables_expand_credential(config, part, "a per-user value", &expanded, reason);
+	json_t *part = json_stringn_nocheck(text, len);
+	char *expanded;
 
-	if (st == ST_OK)
-		*ret = json_string_nocheck(expanded);
+	variables_expand_credential(config, part, "a per-user value", &expanded, errors);
+	(void)json_string_set_nocheck(part, expanded);
 	free(expanded);
-	return st;
+	return part;
 }
 
-/* Convert the reference in the len bytes at text to a part. */
-static enum status parse_reference(struct upstream_config *config, const char *text, size_t len,
-                                   json_t **ret, char *reason)
+/* Convert the reference in the len bytes at text to a new part. */
+static json_t *parse_reference(struct upstream_config *config, const char *text, size_t len,
+                               struct error_list *errors)
 {
 	const size_t prefix = sizeof file_reference - 1;
 	char secret[33] = "token";
 	json_auto_t *dir = NULL;
 	int end = 0;
-	enum status st;
 
-	if (len == sizeof name_reference - 1 && memcmp(text, name_reference, len) == 0) {
-		*ret = new_reference(PART_NAME, "");
-		return ST_OK;
-	}
-	if (len == strlen(USER_JWT_REFERENCE) && memcmp(text, USER_JWT_REFERENCE, len) == 0) {
-		*ret = new_reference(PART_JWT, "");
-		return ST_OK;
-	}
+	if (len == sizeof name_reference - 1 && memcmp(text, name_reference, len) == 0)
+		return new_reference(PART_NAME, "");
+	if (len == strlen(USER_JWT_REFERENCE) && memcmp(text, USER_JWT_REFERENCE, len) == 0)
+		return new_reference(PART_JWT, "");
 	(void)sscanf(text, "${user:secret%n:%32[A-Za-z0-9_-]%n", &end, secret, &end);
 	if ((size_t)end == len - 1) {
 		if (!config->needs_secret)
@@ -135,20 +129,18 @@ static enum status parse_reference(struct upstream_config *config, const char *t
 		config->needs_secret = true;
 		(void)json_object_set_new(json_object_get(config->wanted_secrets, "fields"), secret,
 		                          json_object());
-		*ret = new_reference(PART_SECRET, secret);
-		return ST_OK;
+		return new_reference(PART_SECRET, secret);
 	}
-	if (len <= prefix + 1 || memcmp(text, file_reference, prefix) != 0)
-		return upstream_config_error(
-		    reason,
+	if (len <= prefix + 1 || memcmp(text, file_reference, prefix) != 0) {
+		error_add(
+		    errors, NULL,
 		    "a per-user variable must be ${user:name}, ${user:jwt}, "
 		    "${user:secret}, ${user:file:DIRECTORY} or ${user:secret:NAME} with up to 32 "
-		    "letters, digits, - or _",
-		    "");
-	st = expand_part(config, text + prefix, len - prefix - 1, &dir, reason);
-	if (st == ST_OK)
-		*ret = new_reference(PART_FILE, json_string_value(dir));
-	return st;
+		    "letters, digits, - or _");
+		return json_string(VARIABLE_PLACEHOLDER);
+	}
+	dir = expand_part(config, text + prefix, len - prefix - 1, errors);
+	return new_reference(PART_FILE, json_string_value(dir));
 }
 
 bool user_values_is_signed(const json_t *parts)
@@ -195,81 +187,75 @@ bool user_values_hide_tokens(const struct upstream_config *config, json_t **secr
 	return true;
 }
 
-static enum status check_signed_header(struct upstream_config *config, const char *name,
-                                       const json_t *parts, char *reason)
+static void check_signed_header(struct upstream_config *config, const char *name,
+                                const json_t *parts, struct error_list *errors)
 {
 	AUTO_BUF example = buf_with_limit(VARIABLE_BYTES_MAX);
 	const size_t n_references = json_array_size(parts) - count_parts(parts, PART_LITERAL);
 
-	if (config->url == NULL)
-		return upstream_config_error(
-		    reason,
-		    "${user:jwt} expires within minutes, so it works only in the \"headers\" of an "
-		    "HTTP upstream; use ${user:name} in ",
-		    name);
-	if (n_references > 1)
-		return upstream_config_error(reason,
-		                             "${user:jwt} must be the only ${user:...} in its "
-		                             "header; move the others out of ",
-		                             name);
 	user_values_write_signed(parts, text_view(IDENTITY_TOKEN_PREFIX), &example);
-	if (buf_text(&example) == NULL || !mcp_header_value_is_safe(buf_text(&example)))
-		return upstream_config_error(reason, "invalid name or value for HTTP header ",
-		                             name);
-	return user_values_hide_tokens(config, &config->secrets) ? ST_OK : ST_NOMEM;
+	if (config->url == NULL) {
+		error_add(errors, NULL,
+		          "${user:jwt} expires within minutes, so it works only in the \"headers\" "
+		          "of an HTTP upstream");
+		error_add_fix(errors, "use ${user:name} in %.200s", name);
+	} else if (n_references > 1) {
+		error_add(errors, NULL, "${user:jwt} must be the only ${user:...} in its header");
+		error_add_fix(errors, "move the others out of %.200s", name);
+	} else if (buf_text(&example) == NULL || !mcp_header_value_is_safe(buf_text(&example))) {
+		error_add(errors, NULL, "invalid name or value for HTTP header %.200s", name);
+	}
+	upstream_config_require(errors, user_values_hide_tokens(config, &config->secrets));
 }
 
-enum status user_values_add(struct upstream_config *config, const char *name, const json_t *value,
-                            char *reason)
+void user_values_add(struct upstream_config *config, const char *name, const json_t *value,
+                     struct error_list *errors)
 {
 	const char *text = json_string_value(value);
 	json_t *parts = json_array();
-	enum status st = ST_OK;
 
 	if (config->user_templates == NULL)
 		config->user_templates = json_object();
 	(void)json_object_set_new(config->user_templates, name, parts);
-	while (st == ST_OK && *text != '\0') {
+	while (*text != '\0') {
 		size_t len = strlen(text);
 		const char *reference = variables_find_user_reference(text, &len);
-		json_t *part = NULL;
+		json_t *part;
 
 		if (reference == text) {
-			st = parse_reference(config, text, len, &part, reason);
+			part = parse_reference(config, text, len, errors);
 		} else {
 			len = reference == NULL ? len : (size_t)(reference - text);
-			st = expand_part(config, text, len, &part, reason);
+			part = expand_part(config, text, len, errors);
 		}
-		if (st == ST_OK)
-			(void)json_array_append_new(parts, part);
+		(void)json_array_append_new(parts, part);
 		text += len;
 	}
-	if (st == ST_OK && user_values_is_signed(parts))
-		st = check_signed_header(config, name, parts, reason);
-	return st;
+	if (user_values_is_signed(parts))
+		check_signed_header(config, name, parts, errors);
 }
 
-static enum status read_discovery_value(struct upstream_config *config, const char *name,
-                                        const json_t *value, char *reason)
+static void read_discovery_value(struct upstream_config *config, const char *name,
+                                 const json_t *value, struct error_list *errors)
 {
-	char *text = NULL;
-	enum status st;
+	char *text;
+	ERRORS_IN_MEMBER(errors, "discovery");
+	ERRORS_IN_MEMBER(errors, name);
 
-	if (json_object_get(config->user_templates, name) == NULL)
-		return upstream_config_error(reason,
-		                             "\"discovery\" can set only the variables or headers "
-		                             "that use ${user:...}, not ",
-		                             name);
-	st = variables_expand_credential(config, value, name, &text, reason);
-	if (st == ST_OK && config->url != NULL && !mcp_header_value_is_safe(text))
-		st = upstream_config_error(reason,
-		                           "invalid value in \"discovery\" for HTTP header ", name);
-	if (st == ST_OK &&
-	    (!secrets_add(&config->secrets, name, text, false) ||
-	     json_object_set_new(config->discovery_values, name, json_string_nocheck(text)) != 0))
-		st = ST_NOMEM;
+	if (json_object_get(config->user_templates, name) == NULL) {
+		error_add(errors, NULL,
+		          "\"discovery\" can set only the variables or headers that use "
+		          "${user:...}, not %.200s",
+		          name);
+		return;
+	}
+	variables_expand_credential(config, value, name, &text, errors);
+	if (config->url != NULL && !mcp_header_value_is_safe(text))
+		error_add(errors, NULL, "invalid value in \"discovery\" for HTTP header %.200s",
+		          name);
+	upstream_config_require(errors, secrets_add(&config->secrets, name, text, false));
+	(void)json_object_set_new(config->discovery_values, name, json_string_nocheck(text));
 	free(text);
-	return st;
 }
 
 static bool has_two_authorizations(struct upstream_config *config)
@@ -288,15 +274,16 @@ static bool has_two_authorizations(struct upstream_config *config)
 	return false;
 }
 
-static enum status read_secret_labels(struct upstream_config *config, char *reason)
+static void read_secret_labels(struct upstream_config *config, struct error_list *errors)
 {
 	json_t *fields = json_object_get(config->wanted_secrets, "fields");
 	json_t *labels = json_object_get(config->entry, "secrets");
 	const char *name;
 	json_t *field;
+	ERRORS_IN_MEMBER(errors, "secrets");
 
 	if (labels != NULL && !json_is_object(labels))
-		return upstream_config_error(reason, "\"secrets\" must be an object", "");
+		error_add(errors, NULL, "\"secrets\" must be an object");
 	json_object_foreach (labels, name, field) {
 		const char *label = NULL;
 		const char *url = NULL;
@@ -304,31 +291,31 @@ static enum status read_secret_labels(struct upstream_config *config, char *reas
 		json_t *value;
 
 		if (json_object_get(fields, name) == NULL)
-			return upstream_config_error(
-			    reason,
+			error_add(
+			    errors, name,
 			    "\"secrets\" can describe only the NAME of a ${user:secret:NAME}, or "
-			    "\"token\" for ${user:secret}, not ",
+			    "\"token\" for ${user:secret}, not %.200s",
 			    name);
 		if (json_unpack(field, "{s?s, s?s}", "label", &label, "helpUrl", &url) != 0 ||
 		    (url != NULL && url_origin_length(url) == 0))
-			return upstream_config_error(
-			    reason,
+			error_add(
+			    errors, name,
 			    "a member of \"secrets\" can have only a \"label\" and an http or "
-			    "https \"helpUrl\": correct ",
+			    "https \"helpUrl\": correct %.200s",
 			    name);
 		json_object_foreach (field, key, value) {
 			if (strcmp(key, "label") != 0 && strcmp(key, "helpUrl") != 0)
-				upstream_log(config, UPSTREAM_LOG_NOTICE,
-				             "ignoring unknown key \"%.64s\" in \"secrets\"; did "
-				             "you mean \"label\" or \"helpUrl\"?",
-				             key);
+				upstream_config_warn(
+				    config, UPSTREAM_LOG_NOTICE, "secrets",
+				    "did you mean \"label\" or \"helpUrl\"?",
+				    "ignoring unknown key \"%.64s\" in \"secrets\"", key);
 		}
 	}
 	(void)json_object_update(fields, labels);
-	return ST_OK;
 }
 
-static enum status finish_wanted_secrets(struct upstream_config *config, char *reason)
+/* Returns false if out of memory. */
+static bool finish_wanted_secrets(struct upstream_config *config)
 {
 	json_t *args = json_object_get(config->entry, "args");
 	json_auto_t *words = args == NULL ? json_array() : json_deep_copy(args);
@@ -345,45 +332,40 @@ static enum status finish_wanted_secrets(struct upstream_config *config, char *r
 	                                      "unversioned", unversioned)) == 0;
 	free(destination);
 	free(unversioned);
-	return ok ? read_secret_labels(config, reason) : ST_NOMEM;
+	return ok;
 }
 
-enum status user_values_finish_config(struct upstream_config *config, char *reason)
+void user_values_finish_config(struct upstream_config *config, struct error_list *errors)
 {
 	json_t *discovery = json_object_get(config->entry, "discovery");
 	json_t *common_secrets = config->secrets;
-	enum status st = ST_OK;
 	const char *name;
 	json_t *value;
 
 	if (config->user_templates == NULL && discovery == NULL)
-		return ST_OK;
-	if (config->user_templates != NULL && upstream_config_is_shared(config))
-		return upstream_config_error(
-		    reason,
-		    "${user:...} cannot be used when all clients share the upstream; set \"state\" "
-		    "to \"user\" or \"session\"",
-		    "");
+		return;
+	if (config->user_templates != NULL && upstream_config_is_shared(config)) {
+		error_add(errors, "state",
+		          "${user:...} cannot be used when all clients share the upstream");
+		error_add_fix(errors, "set \"state\" to \"user\" or \"session\"");
+	}
 	if (has_two_authorizations(config))
-		return upstream_config_error(
-		    reason,
-		    "a per-user Authorization header cannot be combined with "
-		    "\"tokenFile\" or \"oauth\"",
-		    "");
+		error_add(errors, "headers",
+		          "a per-user Authorization header cannot be combined with \"tokenFile\" "
+		          "or \"oauth\"");
 	if (discovery != NULL && !json_is_object(discovery))
-		return upstream_config_error(reason, "\"discovery\" must be an object", "");
+		error_add(errors, "discovery", "\"discovery\" must be an object");
+	if (config->needs_secret && errors->n == 0)
+		upstream_config_require(errors, finish_wanted_secrets(config));
 	if (config->needs_secret)
-		st = finish_wanted_secrets(config, reason);
+		read_secret_labels(config, errors);
 	config->discovery_values = json_object();
 	/* Expansion collects secrets in config->secrets, but no user's instance gets these. */
 	config->secrets = NULL;
-	json_object_foreach (discovery, name, value) {
-		if (st == ST_OK)
-			st = read_discovery_value(config, name, value, reason);
-	}
+	json_object_foreach (discovery, name, value)
+		read_discovery_value(config, name, value, errors);
 	config->personal_secrets = config->secrets;
 	config->secrets = common_secrets;
-	return st;
 }
 
 /* --- Values for one user --------------------------------------------------------------------- */
@@ -418,6 +400,7 @@ static void check_file_names(const struct upstream_config *config, const char *p
 {
 	AUTO_BUF names = buf_with_limit(SIZE_MAX);
 	char lowercase[NAME_MAX + 1];
+	char fix[2 * NAME_MAX];
 
 	if (path == NULL || path_io_list(path, &names) != 0)
 		return;
@@ -430,11 +413,12 @@ static void check_file_names(const struct upstream_config *config, const char *p
 		/* Keep the %XX escapes in uppercase, as append_file_name() writes them. */
 		for (const char *at = name; (at = strchr(at, '%')) != NULL; at++)
 			memcpy(lowercase + (at - name), at, strnlen(at, strlen("%XX")));
-		if (strcmp(name, lowercase) != 0 && !is_listed(&names, lowercase))
-			upstream_log(config, UPSTREAM_LOG_WARNING,
-			             "addresses are normally lowercase, so %.150s/%s may not be "
-			             "found; copy it to %s",
-			             path, name, lowercase);
+		if (strcmp(name, lowercase) == 0 || is_listed(&names, lowercase))
+			continue;
+		(void)snprintf(fix, sizeof fix, "copy it to %s", lowercase);
+		upstream_config_warn(
+		    config, UPSTREAM_LOG_WARNING, config->url == NULL ? "env" : "headers", fix,
+		    "addresses are normally lowercase, so %.150s/%s may not be found", path, name);
 	}
 }
 

@@ -11,6 +11,7 @@
 #include <stdbool.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 
@@ -36,13 +37,13 @@ void user_values_write_signed(const json_t *parts, struct bytes_view token, stru
 bool user_values_has_reference(const struct upstream_config *config, const json_t *value);
 
 /* Record the variable or header called name, whose value refers to the caller, and expand its other
- * variables. Returns the errors of variables_expand(). */
-CHECKED enum status user_values_add(struct upstream_config *config, const char *name,
-                                    const json_t *value, char *reason);
+ * variables. Errors concern the current member. */
+void user_values_add(struct upstream_config *config, const char *name, const json_t *value,
+                     struct error_list *errors);
 
 /* Check the recorded values against the rest of the upstream's settings, and read "discovery". Call
- * after "state" has been read. Returns the errors of variables_expand(). */
-CHECKED enum status user_values_finish_config(struct upstream_config *config, char *reason);
+ * after "state" has been read. */
+void user_values_finish_config(struct upstream_config *config, struct error_list *errors);
 
 /* Read the user's files and return a new object with the user's variables or headers, as {NAME:
  * VALUE}. The files' contents are added to *secrets (see secrets_add()) and to the upstream's

@@ -15,6 +15,7 @@
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
+#include "upstream/config/findings.h"
 #include "upstream/core/state.h"
 
 enum {
@@ -246,7 +247,7 @@ json_t *variables_input_defaults(const json_t *file, const json_t *entry)
 /* An editor would prompt for ${input:api-key}. Here it comes from INPUT_API_KEY or API_KEY, except
  * that an input such as "path" must not pick up the node's own PATH. */
 static enum status append_input(struct upstream_config *config, const char *id, struct buf *b,
-                                char *reason)
+                                struct error *error)
 {
 	char name[REFERENCE_MAX + sizeof "INPUT_"];
 	const char *bare = name + strlen("INPUT_");
@@ -259,9 +260,8 @@ static enum status append_input(struct upstream_config *config, const char *id, 
 	     (append_env(config, bare, b) || append_env(config, id, b))) ||
 	    append_scalar(b, find_input_default(config->file->json, id)))
 		return ST_OK;
-	(void)snprintf(reason, UPSTREAM_REASON_MAX,
-	               "${input:%.128s} has no value; set the environment variable %.134s", id,
-	               name);
+	error_set(error, ST_NOT_FOUND, "${input:%.128s} has no value", id);
+	error_set_fix(error, "set the environment variable %.134s", name);
 	return ST_NOT_FOUND;
 }
 
@@ -289,7 +289,7 @@ static json_t *read_contents(const struct upstream_config *config, const char *p
 
 /* files is a member of config->files. A path that it already has is not read again. */
 static enum status append_file(struct upstream_config *config, json_t *files, const char *path,
-                               struct buf *b, char *reason)
+                               struct buf *b, struct error *error)
 {
 	json_auto_t *contents = json_incref(json_object_get(files, path));
 
@@ -297,13 +297,12 @@ static enum status append_file(struct upstream_config *config, json_t *files, co
 		contents = read_contents(config, path);
 		(void)json_object_set_nocheck(files, path, contents);
 	}
-	if (json_is_array(contents)) {
-		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s",
-		               json_string_value(json_array_get(contents, 0)));
-		return (enum status)json_integer_value(json_array_get(contents, 1));
-	}
+	if (json_is_array(contents))
+		return error_set(error,
+		                 (enum status)json_integer_value(json_array_get(contents, 1)), "%s",
+		                 json_string_value(json_array_get(contents, 0)));
 	if (contents == NULL || !remember_value(config, path, json_string_value(contents)))
-		return ST_NOMEM;
+		return error_set(error, ST_NOMEM, "%s", status_text(ST_NOMEM));
 	buf_bytes(b, json_string_value(contents), json_string_length(contents));
 	return ST_OK;
 }
@@ -311,37 +310,49 @@ static enum status append_file(struct upstream_config *config, json_t *files, co
 /* Append the value of ${reference}. A variable that is not set is an error, although editors
  * substitute an empty string: that would turn the directory "${ROOT}/" into "/". */
 static enum status append_reference(struct upstream_config *config, json_t *files,
-                                    const char *reference, struct buf *b, char *reason)
+                                    const char *reference, struct buf *b, struct error *error)
 {
 	const char *env = skip_prefix(reference, "env:");
 	const char *name = env != NULL ? env : reference;
 	const char *predefined = predefined_value(config, name);
 
 	if (skip_prefix(reference, "user:") != NULL)
-		return upstream_config_error(reason,
-		                             "${user:...} can be used only directly in the values "
-		                             "of \"env\" and \"headers\"",
-		                             "");
+		return error_set(error, ST_INVALID,
+		                 "${user:...} can be used only directly in the values of \"env\" "
+		                 "and \"headers\"");
 	if (skip_prefix(reference, "input:") != NULL)
-		return append_input(config, reference + strlen("input:"), b, reason);
+		return append_input(config, reference + strlen("input:"), b, error);
 	if (skip_prefix(reference, "file:") != NULL)
-		return append_file(config, files, reference + strlen("file:"), b, reason);
+		return append_file(config, files, reference + strlen("file:"), b, error);
 	if (append_env(config, name, b))
 		return ST_OK;
 	if (predefined != NULL) {
 		buf_printf(b, "%s", predefined);
 		return ST_OK;
 	}
-	if (name[0] != '\0' && name[name_length(name)] == '\0')
-		(void)snprintf(reason, UPSTREAM_REASON_MAX,
-		               "environment variable is not set on this node: %.128s; set it and "
-		               "restart the node, or use ${file:PATH}, which needs no restart",
-		               name);
-	else
-		(void)snprintf(reason, UPSTREAM_REASON_MAX,
-		               "unsupported variable ${%.128s}; use ${NAME} or ${NAME:-default}",
-		               reference);
+	if (name[0] != '\0' && name[name_length(name)] == '\0') {
+		error_set(error, ST_NOT_FOUND,
+		          "environment variable is not set on this node: %.128s", name);
+		error_set_fix(
+		    error,
+		    "set it and restart the node, or use ${file:PATH}, which needs no restart");
+	} else {
+		error_set(error, ST_NOT_FOUND, "unsupported variable ${%.128s}", reference);
+		error_set_fix(error, "use ${NAME} or ${NAME:-default}");
+	}
 	return ST_NOT_FOUND;
+}
+
+/* Report the error of append_reference(), if any. Returns whether there was none. */
+static bool accept_reference(struct error *error, struct buf *b, struct error_list *errors)
+{
+	if (error->code == ST_OK)
+		return true;
+	if (error->code == ST_REFUSED) /* the node's copy of the file may be text */
+		error->code = ST_NOT_FOUND;
+	error_add_copy(errors, NULL, error);
+	buf_printf(b, VARIABLE_PLACEHOLDER);
+	return false;
 }
 
 /* --- Expansion ------------------------------------------------------------------------------- */
@@ -376,17 +387,19 @@ const char *variables_find_user_reference(const char *text, size_t *ret_len)
 
 /* A default may contain references itself, so it is scanned in place and only its closing brace is
  * dropped. */
-static enum status expand_references(struct upstream_config *config, json_t *files,
-                                     const char *text, struct buf *b, char *reason)
+static bool expand_references(struct upstream_config *config, json_t *files, const char *text,
+                              struct buf *b, struct error_list *errors)
 {
 	char reference[REFERENCE_MAX];
 	unsigned open_defaults = 0;
-	enum status st = ST_OK;
+	bool is_complete = true;
 
-	while (st == ST_OK && *text != '\0' && buf_status(b) == ST_OK) {
+	while (*text != '\0' && buf_status(b) == ST_OK) {
 		const bool opens = text[0] == '$' && text[1] == '{';
 		const char *close = opens ? variables_find_closing_brace(text + 2) : NULL;
 		const size_t before = b->len;
+		AUTO_ERROR error = {0};
+		enum status st;
 		char *fallback;
 
 		if (close == NULL) {
@@ -402,18 +415,17 @@ static enum status expand_references(struct upstream_config *config, json_t *fil
 		fallback = strstr(reference, ":-");
 		if (fallback != NULL)
 			*fallback = '\0';
-		st = append_reference(config, files, reference, b, reason);
-		if (st == ST_REFUSED) /* a default does not replace a file in another encoding */
-			return ST_NOT_FOUND;
-		if (fallback != NULL && st != ST_NOMEM && st != ST_INVALID && b->len == before) {
-			st = ST_OK;
+		st = append_reference(config, files, reference, b, &error);
+		/* A default does not replace a file in another encoding. */
+		if (fallback != NULL && (st == ST_OK || st == ST_NOT_FOUND) && b->len == before) {
 			text += strlen("${") + strlen(reference) + strlen(":-");
 			open_defaults++;
 		} else {
+			is_complete &= accept_reference(&error, b, errors);
 			text = close + 1;
 		}
 	}
-	return st;
+	return is_complete;
 }
 
 /* Return the name in "$NAME" or "Bearer $NAME", or NULL. Gemini CLI omits the braces. That form
@@ -429,57 +441,74 @@ static const char *find_bare_reference(const char *text)
 	return name[name_length(name)] == '\0' ? name : NULL;
 }
 
-static enum status expand_text(struct upstream_config *config, json_t *files, const char *text,
-                               const char *what, struct buf *b, char *reason)
+static bool expand_text(struct upstream_config *config, json_t *files, const char *text,
+                        const char *what, struct buf *b, struct error_list *errors)
 {
 	const char *name = find_bare_reference(text);
+	AUTO_ERROR error = {0};
 
 	if (name != NULL &&
 	    (getenv(name) != NULL || strpbrk(name, "abcdefghijklmnopqrstuvwxyz") == NULL)) {
 		buf_bytes(b, text, strcspn(text, "$"));
-		return append_reference(config, files, name, b, reason);
+		(void)append_reference(config, files, name, b, &error);
+		return accept_reference(&error, b, errors);
 	}
 	/* With lowercase letters it may be a password, so it is neither refused nor shown. */
 	if (name != NULL)
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
-		    "a value in %.64s looks like $name, but no such variable is set, so it is "
-		    "passed on literally; if it is a variable, set it and write ${name}",
-		    what);
+		upstream_config_warn(config, UPSTREAM_LOG_WARNING, NULL,
+		                     "if it is a variable, set it and write ${name}",
+		                     "a value in %.64s looks like $name, but no such variable is "
+		                     "set, so it is passed on literally",
+		                     what);
 	if (skip_prefix(text, "~/") != NULL && append_env(config, "HOME", b))
 		text++;
-	return expand_references(config, files, text, b, reason);
+	return expand_references(config, files, text, b, errors);
 }
 
-static enum status expand_value(struct upstream_config *config, json_t *files, const json_t *value,
-                                const char *what, char **ret, char *reason)
+static bool expand_value(struct upstream_config *config, json_t *files, const json_t *value,
+                         const char *what, char **ret, struct error_list *errors)
 {
 	const bool expand = !json_is_false(json_object_get(config->entry, "expand"));
-	enum status st = ST_OK;
+	bool is_complete = true;
 	AUTO_BUF b = buf_with_limit(VARIABLE_BYTES_MAX);
 
-	if (expand && json_is_string(value) && json_string_length(value) < VARIABLE_BYTES_MAX)
-		st = expand_text(config, files, json_string_value(value), what, &b, reason);
-	else if (!append_scalar(&b, value))
-		st =
-		    upstream_config_error(reason, "expected a string, number or boolean in ", what);
-	if (st == ST_OK && buf_text(&b) == NULL && buf_status(&b) != ST_NOMEM)
-		st = upstream_config_error(reason, "value is longer than 128 KiB in ", what);
-	if (st == ST_OK) {
-		*ret = buf_text(&b) == NULL ? NULL : xstrdup(buf_text(&b));
-		st = *ret == NULL ? ST_NOMEM : ST_OK;
+	if (expand && json_is_string(value) && json_string_length(value) < VARIABLE_BYTES_MAX) {
+		is_complete =
+		    expand_text(config, files, json_string_value(value), what, &b, errors);
+	} else if (!append_scalar(&b, value)) {
+		error_add(errors, NULL, "expected a string, number or boolean in %.200s", what);
+		buf_printf(&b, VARIABLE_PLACEHOLDER);
+		is_complete = false;
 	}
-	return st;
+	if (buf_text(&b) != NULL) {
+		*ret = xstrdup(buf_text(&b));
+		return is_complete;
+	}
+	if (buf_status(&b) == ST_NOMEM)
+		upstream_config_require(errors, false);
+	else
+		error_add(errors, NULL, "value is longer than 128 KiB in %.200s", what);
+	*ret = xstrdup(VARIABLE_PLACEHOLDER);
+	return false;
 }
 
-enum status variables_expand(struct upstream_config *config, const json_t *value, const char *what,
-                             char **ret, char *reason)
+bool variables_expand(struct upstream_config *config, const json_t *value, const char *what,
+                      char **ret, struct error_list *errors)
 {
-	return expand_value(config, config->files.settings, value, what, ret, reason);
+	return expand_value(config, config->files.settings, value, what, ret, errors);
 }
 
-enum status variables_expand_credential(struct upstream_config *config, const json_t *value,
-                                        const char *what, char **ret, char *reason)
+bool variables_expand_credential(struct upstream_config *config, const json_t *value,
+                                 const char *what, char **ret, struct error_list *errors)
 {
-	return expand_value(config, config->files.credentials, value, what, ret, reason);
+	return expand_value(config, config->files.credentials, value, what, ret, errors);
+}
+
+bool variables_expand_member(struct upstream_config *config, const char *key, char **ret,
+                             struct error_list *errors)
+{
+	const json_t *value = json_object_get(config->entry, key);
+	ERRORS_IN_MEMBER(errors, key);
+
+	return json_is_string(value) && variables_expand(config, value, key, ret, errors);
 }

@@ -1,8 +1,7 @@
 /* Variables in the upstream configuration file, in the syntax of the MCP clients that share it. See
  * "Variables" in doc/reference/servers.md.
  *
- * On failure, these functions write a message to reason (UPSTREAM_REASON_MAX bytes). It never
- * contains a variable's value. */
+ * Errors never contain a variable's value. A parameter `reason` has UPSTREAM_REASON_MAX bytes. */
 #ifndef UPSTREAM_CONFIG_VARIABLES_H
 #define UPSTREAM_CONFIG_VARIABLES_H
 
@@ -10,6 +9,7 @@
 #include <stddef.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/error_list.h"
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 
@@ -38,17 +38,26 @@ char *variables_find_workspace(const char *path, bool *ret_is_project);
  * otherwise NULL. The value points into dir. */
 const char *variables_workspace_value(const char *dir, const char *name);
 
+/* Stands for a variable that cannot be expanded, so that the rest of its value can be checked. */
+#define VARIABLE_PLACEHOLDER "$"
+
 /* Convert a JSON string, number or boolean to text, substitute its variables unless the entry
  * disables that, and remember substituted secrets for redaction. what names the value in messages.
- * The caller frees *ret. Returns ST_OK, ST_NOT_FOUND for a variable that cannot be resolved on this
- * node, ST_INVALID for another type of value, or ST_NOMEM. */
-CHECKED enum status variables_expand(struct upstream_config *config, const json_t *value,
-                                     const char *what, char **ret, char *reason);
+ *
+ * *ret is always set, and the caller frees it. Returns false if it has a VARIABLE_PLACEHOLDER. Each
+ * of those comes with an error about the current member (config/findings.h). */
+bool variables_expand(struct upstream_config *config, const json_t *value, const char *what,
+                      char **ret, struct error_list *errors);
 
 /* Like variables_expand(), for a value that follows the changes of its files (config/rotation.h).
  */
-CHECKED enum status variables_expand_credential(struct upstream_config *config, const json_t *value,
-                                                const char *what, char **ret, char *reason);
+bool variables_expand_credential(struct upstream_config *config, const json_t *value,
+                                 const char *what, char **ret, struct error_list *errors);
+
+/* Like variables_expand(), for a member of the entry. Unless that is a string, it only returns
+ * false, because upstream_check_keys() reports other types. */
+bool variables_expand_member(struct upstream_config *config, const char *key, char **ret,
+                             struct error_list *errors);
 
 /* Return a new object with the "default", by ID, of each of the file's "inputs" that the entry
  * refers to. Returns NULL if entry is NULL or not UTF-8. */

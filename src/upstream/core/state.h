@@ -127,6 +127,7 @@ struct upstream {
 	int64_t rechecked_ms;  /* last upstream_recheck() that had an effect, or 0 */
 	bool has_started;      /* it has completed a handshake, or asked for a login, here */
 	bool has_listed;       /* one without a client has listed the tools, with these settings */
+	bool was_unauthorized; /* the latest refusal over HTTP was a 401 */
 	bool program_found;    /* its command was found on this host */
 
 	int64_t lister_ms; /* when a lister (instance/login.h) last shared its lists, or 0 */

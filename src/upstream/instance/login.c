@@ -106,6 +106,7 @@ void login_on_challenge(struct instance *inst, unsigned http_status, const char 
 	                             ? http_status == 403 && strstr(challenge, "insufficient_scope")
 	                             : http_status == 401 && strcasestr(challenge, "Bearer");
 
+	inst->upstream->was_unauthorized = http_status == 401;
 	json_decref(inst->challenge);
 	inst->challenge =
 	    is_relevant && may_ask_for_login(inst->upstream) && strlen(challenge) < CHALLENGE_MAX

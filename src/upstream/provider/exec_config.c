@@ -13,12 +13,6 @@ enum {
 	TIMEOUT_MAX_S = 24 * 3600, /* largest allowed "timeout" */
 };
 
-static enum status validation_error(char *error, const char *message)
-{
-	(void)snprintf(error, SCHEMA_REASON_MAX, "%s", message);
-	return ST_INVALID;
-}
-
 /* Return a newly allocated "NAME=value" string. A value of the form ${OTHER} is taken from this
  * process's environment. */
 static char *format_env_var(const char *name, const char *value)
@@ -38,72 +32,72 @@ static char *format_env_var(const char *name, const char *value)
 
 /* Build a command's environment from its "env" object and an allowlist of inherited variables that
  * hold no secrets. */
-static enum status parse_env(struct exec_entry *p, json_t *env, char *error)
+static void parse_env(struct exec_entry *p, json_t *env, struct error_list *errors)
 {
 	static const char *const inherited[] = {"PATH",   "HOME", "USER",  "LANG",
 	                                        "LC_ALL", "TZ",   "TMPDIR"};
 	const char *name;
 	json_t *value;
 	size_t n = 0;
+	ERRORS_IN_MEMBER(errors, "env");
 
 	if (env != NULL &&
 	    (!json_is_object(env) ||
-	     json_object_size(env) > EXEC_ARGS_MAX - sizeof inherited / sizeof inherited[0]))
-		return validation_error(error, "env must be an object with at most 57 variables");
+	     json_object_size(env) > EXEC_ARGS_MAX - sizeof inherited / sizeof inherited[0])) {
+		error_add(errors, NULL, "env must be an object with at most 57 variables");
+		return;
+	}
 	for (size_t i = 0; i < sizeof inherited / sizeof inherited[0]; i++) {
 		if (getenv(inherited[i]) != NULL && json_object_get(env, inherited[i]) == NULL)
 			p->env[n++] = format_env_var(inherited[i], getenv(inherited[i]));
 	}
 	json_object_foreach (env, name, value) {
-		if (!json_is_string(value))
-			return validation_error(error, "variables in env must be strings");
-		p->env[n++] = format_env_var(name, json_string_value(value));
+		if (json_is_string(value))
+			p->env[n++] = format_env_var(name, json_string_value(value));
+		else
+			error_add(errors, name, "variables in env must be strings");
 	}
-	return ST_OK;
 }
 
-static enum status parse_command(struct exec_entry *p, const json_t *command, char *error)
+static void parse_command(struct exec_entry *p, const json_t *command, struct error_list *errors)
 {
-	if (!json_is_array(command) || json_array_size(command) == 0 ||
-	    json_array_size(command) > EXEC_ARGS_MAX)
-		return validation_error(
-		    error, "command must be an array containing an executable and its arguments");
+	ERRORS_IN_MEMBER(errors, "command");
+
+	if (json_array_size(command) == 0 || json_array_size(command) > EXEC_ARGS_MAX) {
+		error_add(errors, NULL,
+		          "command must be an array containing an executable and its arguments");
+		return;
+	}
 	for (size_t i = 0; i < json_array_size(command); i++) {
 		const char *arg = json_string_value(json_array_get(command, i));
+		ERRORS_IN_ELEMENT(errors, i);
 
 		if (arg == NULL)
-			return validation_error(error, "elements of command must be strings");
-		if (i == 0 && strstr(arg, "{{") != NULL)
-			return validation_error(
-			    error, "the executable name must not contain a {{placeholder}}");
+			error_add(errors, NULL, "elements of command must be strings");
+		else if (i == 0 && strstr(arg, "{{") != NULL)
+			error_add(errors, NULL,
+			          "the executable name must not contain a {{placeholder}}");
 		/* Drop const: execve() takes char * but never modifies the strings. */
 		memcpy(&p->argv[i], &arg, sizeof arg);
 	}
-	return ST_OK;
 }
 
-static enum status parse_limits(struct exec_entry *p, json_t *entry, char *error)
+static void parse_limits(struct exec_entry *p, json_t *entry, struct error_list *errors)
 {
 	const json_t *timeout = json_object_get(entry, "timeout");
 	const json_t *memory = json_object_get(entry, "memory");
+	const double seconds = json_number_value(timeout);
 
 	p->timeout_ms = PROVIDER_TIMEOUT_DEFAULT_MS;
-	if (timeout != NULL) {
-		const double seconds = json_number_value(timeout);
-
-		if (!(seconds > 0 && seconds <= TIMEOUT_MAX_S))
-			return validation_error(error,
-			                        "timeout must be a number of seconds up to 86400");
+	if (seconds > 0 && seconds <= TIMEOUT_MAX_S)
 		p->timeout_ms = (int64_t)(seconds * 1000);
-	}
-	if (memory != NULL) {
-		if (!json_is_integer(memory) || json_integer_value(memory) < 1 ||
-		    json_integer_value(memory) > INT32_MAX)
-			return validation_error(error, "memory must be a number of MiB");
+	else if (timeout != NULL)
+		error_add(errors, "timeout", "timeout must be a number of seconds up to 86400");
+	if (json_integer_value(memory) >= 1 && json_integer_value(memory) <= INT32_MAX)
 		p->memory_limit = (uint64_t)json_integer_value(memory) << 20;
-	}
+	else if (memory != NULL)
+		error_add(errors, "memory", "memory must be a number of MiB");
 	p->may_request_input = json_get_bool(entry, "asks");
-	return ST_OK;
 }
 
 static int64_t entry_timeout_ms(const struct catalog_entry *entry)
@@ -118,23 +112,21 @@ static void exec_entry_free(struct exec_entry *p)
 	free(p);
 }
 
-static enum status parse_entry(struct exec_provider *provider, json_t *entry,
-                               enum catalog_kind kind, struct exec_entry **ret, char *error)
+static struct exec_entry *parse_entry(struct exec_provider *provider, json_t *entry,
+                                      enum catalog_kind kind, struct error_list *errors)
 {
 	struct exec_entry *p = xcalloc(1, sizeof *p);
-	enum status st;
 
 	p->next = provider->entries;
 	provider->entries = p;
-	*ret = p;
 	p->dir = provider->dir;
 	p->text = json_opt_str(entry, "text");
 	if (p->text != NULL && kind != CATALOG_TOOL)
-		return ST_OK;
-	st = parse_command(p, json_object_get(entry, "command"), error);
-	if (st == ST_OK)
-		st = parse_env(p, json_object_get(entry, "env"), error);
-	return st == ST_OK ? parse_limits(p, entry, error) : st;
+		return p;
+	parse_command(p, json_object_get(entry, "command"), errors);
+	parse_env(p, json_object_get(entry, "env"), errors);
+	parse_limits(p, entry, errors);
+	return p;
 }
 
 /* Keys that configure the command. All other keys are published to clients. */
@@ -149,7 +141,7 @@ static const char *private_key_name(size_t i)
 
 /* Reject keys that resemble a private key. A misspelled limit would not apply, and a misspelled
  * "env" would publish its secrets. */
-static enum status reject_misspelled_keys(json_t *entry, char *error)
+static void reject_misspelled_keys(json_t *entry, struct error_list *errors)
 {
 	const char *key;
 	json_t *value;
@@ -159,11 +151,9 @@ static enum status reject_misspelled_keys(json_t *entry, char *error)
 
 		if (nearest == NULL || strcmp(key, nearest) == 0 || strcmp(key, "comment") == 0)
 			continue;
-		(void)snprintf(error, SCHEMA_REASON_MAX,
-		               "unknown key \"%.64s\" (did you mean \"%s\"?)", key, nearest);
-		return ST_INVALID;
+		error_add(errors, key, "unknown key \"%.64s\"", key);
+		error_add_fix(errors, "did you mean \"%s\"?", nearest);
 	}
-	return ST_OK;
 }
 
 /* Build the definition that clients see: a copy of entry with its name added and the private keys
@@ -184,21 +174,19 @@ struct section {
 	const char *name_key; /* MCP field that is set to each entry's key */
 };
 
-static enum status add_entry(struct exec_provider *p, const struct section *section,
-                             const char *name, json_t *entry, struct catalog *catalog, char *error)
+static void add_entry(struct exec_provider *p, const struct section *section, const char *name,
+                      json_t *entry, struct catalog *catalog, struct error_list *errors)
 {
 	struct catalog_entry_spec o = {.kind = section->kind, .provider = &p->provider};
-	struct exec_entry *program = NULL;
+	char reason[SCHEMA_REASON_MAX] = "";
 	enum status st;
 
-	if (!json_is_object(entry))
-		return validation_error(error, "entry must be an object");
-	st = reject_misspelled_keys(entry, error);
-	if (st == ST_OK)
-		st = parse_entry(p, entry, section->kind, &program, error);
-	if (st != ST_OK)
-		return st;
-	o.provider_data = program;
+	if (!json_is_object(entry)) {
+		error_add(errors, NULL, "entry must be an object");
+		return;
+	}
+	reject_misspelled_keys(entry, errors);
+	o.provider_data = parse_entry(p, entry, section->kind, errors);
 	o.completions = json_object_get(entry, "completions");
 	o.required_capabilities = json_object_get(entry, "needs");
 	o.task_deferred = json_get_bool(entry, "later");
@@ -206,9 +194,10 @@ static enum status add_entry(struct exec_provider *p, const struct section *sect
 	if (section->kind != CATALOG_TOOL && section->kind != CATALOG_PROMPT &&
 	    json_object_get(o.definition, "name") == NULL)
 		(void)json_object_set_new(o.definition, "name", json_string(name));
-	st = catalog_add(catalog, &o, error);
+	st = catalog_add(catalog, &o, reason);
+	if (st != ST_OK)
+		error_add(errors, NULL, "%s", reason[0] == '\0' ? status_text(st) : reason);
 	json_decref(o.definition);
-	return st;
 }
 
 static const struct section sections[] = {
@@ -218,30 +207,25 @@ static const struct section sections[] = {
     {"prompts", CATALOG_PROMPT, "name"},
 };
 
-enum status exec_provider_add(struct exec_provider *p, json_t *file, const char *path,
-                              struct catalog *catalog, char error[EXEC_ERROR_MAX])
+void exec_provider_add(struct exec_provider *p, json_t *file, struct catalog *catalog,
+                       struct error_list *errors)
 {
-	char reason[SCHEMA_REASON_MAX] = "";
-	enum status st = ST_OK;
+	char label[CATALOG_NAME_MAX];
+	const char *name;
+	json_t *entry;
 
-	if (json_array_append_new(p->files, file) != 0)
-		st = ST_NOMEM;
+	(void)json_array_append_new(p->files, file);
 	for (size_t i = 0; i < sizeof sections / sizeof sections[0]; i++) {
-		json_t *entries = json_object_get(file, sections[i].name);
-		const char *name;
-		json_t *entry;
+		json_object_foreach (json_object_get(file, sections[i].name), name, entry) {
+			AUTO_ERROR_LIST found = {0};
+			ERRORS_IN_MEMBER(errors, sections[i].name);
+			ERRORS_IN_MEMBER(errors, name);
 
-		json_object_foreach (entries, name, entry) {
-			st = add_entry(p, &sections[i], name, entry, catalog, reason);
-			if (st == ST_OK)
-				continue;
-			(void)snprintf(error, EXEC_ERROR_MAX, "%s: %s, %.128s: %s", path,
-			               sections[i].name, name,
-			               reason[0] == '\0' ? status_text(st) : reason);
-			return st;
+			add_entry(p, &sections[i], name, entry, catalog, &found);
+			(void)snprintf(label, sizeof label, "%s, %.128s", sections[i].name, name);
+			error_add_all(errors, label, &found);
 		}
 	}
-	return st;
 }
 
 static bool is_valid_section(const char *key, const json_t *section)
@@ -253,56 +237,39 @@ static bool is_valid_section(const char *key, const json_t *section)
 	return strcmp(key, "instructions") == 0 || strcmp(key, "$schema") == 0;
 }
 
-/* Return the first unknown or malformed top-level key, or NULL if all are valid. A misspelled
- * section would otherwise be silently ignored. */
-static const char *find_invalid_section(json_t *file)
+/* A misspelled section would otherwise be silently ignored. */
+static void check_sections(json_t *file, struct error_list *errors)
 {
 	const char *key;
 	json_t *section;
 
+	if (!json_is_object(file))
+		error_add(errors, NULL, "top-level value must be an object");
 	json_object_foreach (file, key, section) {
-		if (!is_valid_section(key, section))
-			return key;
+		if (strcmp(key, "mcpServers") == 0 || strcmp(key, "servers") == 0)
+			error_add(errors, key,
+			          "it lists MCP servers, not tools: pass it as --config "
+			          "(mcp_servers_file) instead of mcp_tools_file");
+		else if (!is_valid_section(key, section))
+			error_add(errors, key,
+			          "invalid section \"%.128s\": expected instructions or an object "
+			          "named tools, resources, resourceTemplates or prompts",
+			          key);
 	}
-	return NULL;
 }
 
-static json_t *load_tools_file(const char *path, char error[EXEC_ERROR_MAX])
-{
-	json_t *file = jsonc_load_file(path, error, EXEC_ERROR_MAX);
-
-	if (file == NULL || (json_is_object(file) && find_invalid_section(file) == NULL))
-		return file;
-	if (json_object_get(file, "mcpServers") != NULL ||
-	    json_object_get(file, "servers") != NULL) {
-		(void)snprintf(error, EXEC_ERROR_MAX,
-		               "%s lists MCP servers, not tools: pass it as --config "
-		               "(mcp_servers_file) instead of mcp_tools_file",
-		               path);
-	} else if (json_is_object(file)) {
-		(void)snprintf(error, EXEC_ERROR_MAX,
-		               "%s: invalid section \"%.128s\": expected instructions or an object "
-		               "named tools, resources, resourceTemplates or prompts",
-		               path, find_invalid_section(file));
-	} else {
-		(void)snprintf(error, EXEC_ERROR_MAX, "%s: top-level value must be an object",
-		               path);
-	}
-	json_decref(file);
-	return NULL;
-}
-
-enum status exec_provider_load(struct exec_provider *p, const char *path, struct catalog *catalog,
-                               char error[EXEC_ERROR_MAX])
+void exec_provider_load(struct exec_provider *p, const char *path, struct catalog *catalog,
+                        struct error_list *errors)
 {
 	const char *slash = strrchr(path, '/');
-	json_t *file = load_tools_file(path, error);
+	json_t *file = jsonc_read_file(path, errors);
 
 	if (file == NULL)
-		return ST_INVALID;
+		return;
+	check_sections(file, errors);
 	p->dir = slash == NULL ? xstrdup(".") : xstrndup(path, (size_t)(slash - path) + 1);
 	p->instructions = json_opt_str(file, "instructions");
-	return exec_provider_add(p, file, path, catalog, error);
+	exec_provider_add(p, file, catalog, errors);
 }
 
 struct exec_provider *exec_provider_new(void)

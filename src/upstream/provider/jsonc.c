@@ -1,6 +1,7 @@
 #include "upstream/provider/jsonc.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
@@ -64,18 +65,25 @@ static void strip_extensions(char *pos, char *end)
 
 /* --- File loading ---------------------------------------------------------------------------- */
 
-/* Return the cause of a parse error, without the names of jansson's flags and without the text
- * near the error, which may be a secret. The result may point into *error, which is modified. */
-static const char *describe_parse_error(json_error_t *error)
+/* Leaves out the names of jansson's flags, and the text near the error, which may be a secret. */
+static void describe_parse_error(const json_error_t *cause, struct error *error)
 {
-	char *near = strstr(error->text, " near ");
+	const enum json_error_code code = json_error_code(cause);
+	const char *near = strstr(cause->text, " near ");
 
-	if (near != NULL)
-		*near = '\0';
-	if (json_error_code(error) == json_error_null_character ||
-	    json_error_code(error) == json_error_null_byte_in_key)
-		return "a string contains a NUL character (\\u0000)";
-	return error->text;
+	if (code == json_error_null_character || code == json_error_null_byte_in_key) {
+		error_set(error, ST_INVALID, "a string contains a NUL character (\\u0000)");
+		error_set_fix(error, "remove that character");
+		return;
+	}
+	error_set(error, ST_INVALID, "%.*s", near == NULL ? INT_MAX : (int)(near - cause->text),
+	          cause->text);
+	if (code == json_error_duplicate_key)
+		error_set_fix(error, "remove or rename one of the two keys");
+	else
+		error_set_fix(
+		    error,
+		    "look for a missing or extra comma, quote or bracket here or just before");
 }
 
 static bool begins_object(struct bytes_view text)
@@ -87,48 +95,88 @@ static bool begins_object(struct bytes_view text)
 	return false;
 }
 
-/* Modifies text. name stands for its source in errors. */
-static json_t *parse_text(struct buf *text, const char *name, char *errbuf, size_t cap)
+/* Modifies text. */
+static json_t *parse_text(struct buf *text, struct error *error)
 {
-	json_error_t error;
+	json_error_t cause;
 	json_t *file;
 
 	if (text->len == 0) {
-		(void)snprintf(errbuf, cap, "%s: the file is empty", name);
+		error_set(error, ST_INVALID, "the file is empty");
+		error_set_fix(error, "restore its contents, which must be a JSON object");
 		return NULL;
 	}
 	strip_extensions((char *)text->base, (char *)text->base + text->len);
-	file = json_loadb((const char *)text->base, text->len, JSON_REJECT_DUPLICATES, &error);
+	file = json_loadb((const char *)text->base, text->len, JSON_REJECT_DUPLICATES, &cause);
+	if (file != NULL)
+		return file;
+	if (begins_object(buf_view(text))) {
+		describe_parse_error(&cause, error);
+	} else {
+		error_set(error, ST_INVALID,
+		          "the file must be a JSON object; TOML and YAML are not supported");
+		error_set_fix(error, "write the same entries in JSON, enclosed in { and }");
+	}
+	error->line = cause.line > 0 ? (unsigned)cause.line : 1;
+	return NULL;
+}
+
+static json_t *parse_file(const char *path, struct error *error)
+{
+	const char *cause;
+	AUTO_BUF b = buf_with_limit(JSONC_FILE_MAX);
+	const enum status st = text_file_read(path, &b, &cause);
+
+	if (st == ST_OK)
+		return parse_text(&b, error);
+	error_set(error, ST_INVALID, "%s", cause);
+	if (st != ST_INVALID) /* the cause then says how to save the file */
+		error_set_fix(
+		    error,
+		    "correct the path, or make it a regular file that the node's user can read");
+	return NULL;
+}
+
+/* Returns file, and writes the error if that is NULL. */
+static json_t *format_failure(json_t *file, const struct error *error, const char *name,
+                              char *errbuf, size_t cap)
+{
+	if (file == NULL && error->line > 0)
+		(void)snprintf(errbuf, cap, "%s, line %u: %s", name, error->line, error->message);
+	else if (file == NULL)
+		(void)snprintf(errbuf, cap, "%s: %s", name, error->message);
+	return file;
+}
+
+json_t *jsonc_read_file(const char *path, struct error_list *errors)
+{
+	AUTO_ERROR error = {0};
+	json_t *file = parse_file(path, &error);
+
 	if (file == NULL)
-		(void)snprintf(errbuf, cap, "%s, line %d: %s", name, error.line,
-		               begins_object(buf_view(text)) ? describe_parse_error(&error)
-		                                             : JSONC_OTHER_FORMAT);
+		error_add_copy(errors, NULL, &error);
 	return file;
 }
 
 json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
 {
-	const char *cause;
-	AUTO_BUF b = buf_with_limit(JSONC_FILE_MAX);
+	AUTO_ERROR error = {0};
 
-	if (text_file_read(path, &b, &cause) != ST_OK) {
-		(void)snprintf(errbuf, cap, "%s: %s", path, cause);
-		return NULL;
-	}
-	return parse_text(&b, path, errbuf, cap);
+	return format_failure(parse_file(path, &error), &error, path, errbuf, cap);
 }
 
 json_t *jsonc_load_stream(int fd, const char *name, char *errbuf, size_t cap)
 {
 	AUTO_BUF text = buf_with_limit(JSONC_FILE_MAX);
 	const char *cause = "the file is too large";
+	AUTO_ERROR error = {0};
 	char chunk[4096];
 
 	while (buf_status(&text) == ST_OK) {
 		const ssize_t len = read(fd, chunk, sizeof chunk);
 
 		if (len == 0 && text_file_accept(&text, &cause) == ST_OK)
-			return parse_text(&text, name, errbuf, cap);
+			return format_failure(parse_text(&text, &error), &error, name, errbuf, cap);
 		if (len == 0)
 			break;
 		if (len > 0) {
@@ -152,81 +200,110 @@ json_t *jsonc_load_without_base(const char *path, char *errbuf, size_t cap)
 
 /* --- Positions ------------------------------------------------------------------------------- */
 
-static char *skip_any(char *pos, const char *end, const char *characters)
+/* No path of an error is longer. */
+enum { LINE_MAP_DEPTH_MAX = 8 };
+
+/* A position in strict JSON text. */
+struct scanner {
+	char *pos;
+	const char *end;
+	json_int_t line;
+};
+
+static void skip_any(struct scanner *scanner, const char *characters)
 {
-	while (pos < end && strchr(characters, *pos) != NULL)
-		pos++;
-	return pos;
+	for (; scanner->pos < scanner->end && strchr(characters, *scanner->pos) != NULL;
+	     scanner->pos++)
+		scanner->line += *scanner->pos == '\n';
 }
 
-/* Return the position of the comma or closing bracket after the value or member at pos. */
-static char *skip_item(char *pos, const char *end)
+/* Advance to the comma or closing bracket after the current value. */
+static void skip_value(struct scanner *scanner)
 {
 	size_t depth = 0;
 
-	while (pos < end && (depth > 0 || strchr(",]}", *pos) == NULL)) {
-		depth += *pos == '[' || *pos == '{';
-		depth -= *pos == ']' || *pos == '}';
-		pos = *pos == '"' ? skip_string(pos + 1, end) : pos + 1;
+	while (scanner->pos < scanner->end && (depth > 0 || strchr(",]}", *scanner->pos) == NULL)) {
+		const char c = *scanner->pos++;
+
+		depth += c == '[' || c == '{';
+		depth -= c == ']' || c == '}';
+		scanner->line += c == '\n';
+		if (c == '"')
+			scanner->pos = skip_string(scanner->pos, scanner->end);
 	}
-	return pos;
 }
 
-static bool has_name(char *member, const char *end, const json_t *name)
+/* Scan a value, and return [LINE, CHILDREN], where CHILDREN is an object or array of the same.
+ * NOLINTNEXTLINE(misc-no-recursion): depth is limited */
+static json_t *map_lines(struct scanner *scanner, json_int_t line, unsigned depth)
 {
-	json_auto_t *actual = json_loadb(member, (size_t)(skip_string(member + 1, end) - member),
-	                                 JSON_DECODE_ANY, NULL);
+	const char opener = *scanner->pos;
+	json_t *children;
 
-	return json_equal(actual, name) == 1;
-}
-
-/* Return the start of the member or element that key selects in the value at pos, or NULL. */
-static char *find_item(char *pos, const char *end, const json_t *key)
-{
-	const bool by_name = json_is_string(key);
-	const int opener = by_name ? '{' : '[';
-
-	if (pos == end || *pos != opener)
-		return NULL;
-	for (json_int_t i = 0; pos < end && (i == 0 || *pos == ','); i++) {
-		pos = skip_any(pos + 1, end, " \t\r\n");
-		if (pos < end && by_name && has_name(pos, end, key))
-			return pos;
-		if (pos < end && !by_name && i == json_integer_value(key))
-			return pos;
-		pos = skip_item(pos, end);
+	if (depth == LINE_MAP_DEPTH_MAX || (opener != '{' && opener != '[')) {
+		skip_value(scanner);
+		return json_pack("[I]", line);
 	}
-	return NULL;
+	children = opener == '{' ? json_object() : json_array();
+	do {
+		json_auto_t *name = NULL;
+		json_int_t item_line;
+		char *start;
+
+		scanner->pos++;
+		skip_any(scanner, " \t\r\n");
+		start = scanner->pos;
+		item_line = scanner->line;
+		if (opener == '{' && *start == '"') {
+			scanner->pos = skip_string(start + 1, scanner->end);
+			name = json_loadb(start, (size_t)(scanner->pos - start), JSON_DECODE_ANY,
+			                  NULL);
+			skip_any(scanner, ": \t\r\n");
+		}
+		if (opener == '{')
+			(void)json_object_set_new(children, json_string_value(name),
+			                          map_lines(scanner, item_line, depth + 1));
+		else
+			(void)json_array_append_new(children,
+			                            map_lines(scanner, item_line, depth + 1));
+	} while (*scanner->pos == ',');
+	scanner->pos += scanner->pos < scanner->end;
+	skip_any(scanner, " \t\r\n");
+	return json_pack("[I, o]", line, children);
 }
 
-static unsigned find_line(char *text, char *end, const json_t *keys)
+static unsigned find_line(const json_t *map, const json_t *path)
 {
-	char *value = skip_any(text, end, " \t\r\n");
-	const char *found = value;
-	unsigned line = 1;
+	for (size_t i = 0; i < json_array_size(path); i++) {
+		const json_t *step = json_array_get(path, i);
+		const json_t *children = json_array_get(map, 1);
+		const json_t *child =
+		    json_is_string(step)
+		        ? json_object_get(children, json_string_value(step))
+		        : json_array_get(children, (size_t)json_integer_value(step));
 
-	for (size_t i = 0; i < json_array_size(keys); i++) {
-		value = find_item(value, end, json_array_get(keys, i));
-		if (value == NULL)
+		if (child == NULL)
 			break;
-		found = value;
-		if (json_is_string(json_array_get(keys, i)))
-			value = skip_any(skip_string(value + 1, end), end, ": \t\r\n");
+		map = child;
 	}
-	for (; text < found; text++)
-		line += *text == '\n';
-	return line;
+	return (unsigned)json_integer_value(json_array_get(map, 0));
 }
 
-unsigned jsonc_find_line(const char *path, const json_t *keys)
+void jsonc_locate_errors(const char *path, struct error_list *errors)
 {
-	unsigned line = 0;
+	AUTO_BUF text = buf_with_limit(JSONC_FILE_MAX);
+	json_auto_t *map = NULL;
+	struct scanner scanner;
 	const char *cause;
-	AUTO_BUF b = buf_with_limit(JSONC_FILE_MAX);
 
-	if (text_file_read(path, &b, &cause) == ST_OK && b.len > 0) {
-		strip_extensions((char *)b.base, (char *)b.base + b.len);
-		line = find_line((char *)b.base, (char *)b.base + b.len, keys);
+	if (errors->n == 0 || text_file_read(path, &text, &cause) != ST_OK || text.len == 0)
+		return;
+	scanner = (struct scanner){(char *)text.base, (char *)text.base + text.len, 1};
+	strip_extensions(scanner.pos, scanner.pos + text.len);
+	skip_any(&scanner, " \t\r\n");
+	map = map_lines(&scanner, scanner.line, 0);
+	for (size_t i = 0; i < errors->n; i++) {
+		if (errors->items[i].line == 0)
+			errors->items[i].line = find_line(map, errors->items[i].path);
 	}
-	return line;
 }

@@ -160,13 +160,13 @@ TEST(malformed_pins_are_rejected)
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		json_auto_t *entry = json_pack("{s:o}", "pins", json_loads(cases[i][0], 0, NULL));
-		char reason[UPSTREAM_REASON_MAX] = "";
+		AUTO_ERROR_LIST errors = {0};
 
 		assert_non_null(entry);
-		assert_int_equal(pins_check(entry, reason),
-		                 cases[i][1] == NULL ? ST_OK : ST_INVALID);
+		pins_check(entry, &errors);
+		assert_int_equal(errors.status, cases[i][1] == NULL ? ST_OK : ST_INVALID);
 		if (cases[i][1] != NULL)
-			assert_non_null(strstr(reason, cases[i][1]));
+			assert_non_null(strstr(errors.items[0].message, cases[i][1]));
 	}
 }
 

@@ -260,7 +260,7 @@ TEST(invalid_config_reports_specific_error)
 	    {"[mcp_servers.a]\ncommand = \"a\"", ", line 1: the file must be a JSON object; TOML"},
 	    {"mcpServers:\n  a: {}", ", line 1: the file must be a JSON object; TOML and YAML"},
 	    {"{\"mcpServer\": {}}",
-	     ": unknown top-level key \"mcpServer\" (did you mean \"mcpServers\"?)"},
+	     ": unknown top-level key \"mcpServer\"; did you mean \"mcpServers\"?"},
 	    {"{\"a\": \"\\u0000\"}", ", line 1: a string contains a NUL character"},
 	    {"{\"other\": {}}", ": missing top-level object \"mcpServers\" or \"servers\""},
 	    {"{\"mcpServers\": {\"a\": {}}, \"servers\": {\"b\": {}}}",

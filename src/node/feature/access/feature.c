@@ -1,9 +1,5 @@
 /* Access rules (doc/guides/access-control.md). gateway/access loads and enforces them. */
-#include <stdio.h>
-#include <string.h>
-
 #include "gateway/access/rules.h"
-#include "lib/base/text.h"
 #include "lib/control/server.h"
 #include "node/feature/access/can_i.h"
 #include "node/feature/list.h"
@@ -29,48 +25,17 @@ static const struct config_key keys[] = {
 };
 /* clang-format on */
 
-_Static_assert((int)ACCESS_ERROR_MAX <= (int)CONFIG_MESSAGE_MAX, "a message fits the parser's");
-
-static enum status load_rules(json_t *file, char *message)
-{
-	struct access_rules *rules = NULL;
-	const enum status st = access_rules_parse(file, &rules, message);
-
-	access_rules_free(rules);
-	return st;
-}
-
-static enum status load_rule(void *arg, json_t *value, char *message)
-{
-	json_auto_t *file = json_pack("{s:[O]}", "rules", value);
-	const enum status st = load_rules(file, message);
-
-	(void)arg;
-	if (st != ST_OK)
-		config_problems_strip_prefix(message, "rule 1: ");
-	return st;
-}
-
 static void check_rules(json_t *list, const char *rules_file)
 {
 	const struct config_problems p = {list, "mcp_rules_file", rules_file,
 	                                  "see doc/guides/access-control.md"};
-	char message[CONFIG_MESSAGE_MAX];
-	json_auto_t *file = jsonc_load_without_base(p.file, message, sizeof message);
-	char label[CONFIG_LABEL_MAX];
-	struct config_entry entry = {.label = label, .load = load_rule};
-	size_t i;
+	AUTO_ERROR_LIST errors = {0};
+	json_auto_t *file = jsonc_read_file(p.file, &errors);
 
-	if (file == NULL ||
-	    (load_rules(file, message) != ST_OK && !text_starts_with(message, "rule ")))
-		config_problems_add_for_file(&p, message);
-	json_array_foreach (json_object_get(file, "rules"), i, entry.value) {
-		json_auto_t *path = json_pack("[s, I]", "rules", (json_int_t)i);
-
-		(void)snprintf(label, sizeof label, "rule %zu", i + 1);
-		entry.path = path;
-		config_problems_check_entry(&p, &entry);
-	}
+	(void)json_object_del(file, BASE_REVISION_KEY);
+	if (file != NULL)
+		access_rules_find_errors(file, &errors);
+	config_problems_add_errors(&p, &errors);
 }
 
 static void validate_access(json_t *list, const struct node_config *config, const void *settings)

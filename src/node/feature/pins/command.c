@@ -277,8 +277,11 @@ static int write_or_compare(struct cli *c, const struct pin_options *options)
 	}
 	if (options->adds ||
 	    (options->compares && (options->has_path || access(options->path, F_OK) == 0))) {
-		file = pin_file_load(options->path, error, sizeof error);
+		AUTO_ERROR cause = {0};
+
+		file = pin_file_load(options->path, &cause);
 		if (file == NULL) {
+			error_format(&cause, ERROR_FOR_OPERATOR, error, sizeof error);
 			(void)fprintf(stderr, "erlmcp-admin: pin: %s\n", error);
 			return failure;
 		}

@@ -93,37 +93,42 @@ static const char *find_problem(const struct node_config *config,
 	return NULL;
 }
 
-static void add_warning(void *problems, const char *message)
+static void add_warning(void *problems, const struct error *warning)
 {
-	config_problems_add(problems, PROBLEM_WARNING, 0, message);
+	config_problems_add_error(problems, PROBLEM_WARNING, warning);
 }
 
-static void log_warning(void *log, const char *message)
+static void log_warning(void *log, const struct error *warning)
 {
-	log_line(log, LOG_WARNING, "Sign-in: %s", message);
+	char text[CONFIG_MESSAGE_MAX];
+
+	error_format(warning, ERROR_FOR_OPERATOR, text, sizeof text);
+	log_line(log, LOG_WARNING, "Sign-in: %s", text);
 }
 
 static void validate_sign_in(json_t *list, const struct node_config *config, const void *settings)
 {
 	struct config_problems problems = {list, "account_url", NULL, "see doc/guides/sign-in.md"};
-	struct oauth_options_parser parser = {.warn = add_warning, .arg = &problems};
+	AUTO_ERROR_LIST errors = {0};
+	struct oauth_options_parser parser = {
+	    .warn = add_warning, .arg = &problems, .errors = &errors};
 	const char *problem = find_problem(config, settings);
 	const char *mismatch = sign_in_claim_mismatch(config, settings);
-	json_auto_t *options = NULL;
 
 	if (problem != NULL)
 		config_problems_add(&problems, PROBLEM_ERROR, 0, problem);
 	problems.setting = "oauth_user_claim";
 	if (mismatch != NULL)
-		add_warning(&problems, mismatch);
+		config_problems_add(&problems, PROBLEM_WARNING, 0, mismatch);
 	problems.setting = "oauth_required_scopes";
 	if (config_get_bool(config, "oauth_keep_sign_in") &&
 	    config_get_text(config, "oauth_required_scopes")[0] == '\0')
-		add_warning(&problems, "anyone who can get a token for this gateway is served as a "
-		                       "program: require a scope that only programs get");
+		config_problems_add(&problems, PROBLEM_WARNING, 0,
+		                    "anyone who can get a token for this gateway is served as a "
+		                    "program: require a scope that only programs get");
 	problems.setting = "oidc_options";
-	if (oidc_options_parse(settings, &parser, &options) == ST_INVALID)
-		config_problems_add(&problems, PROBLEM_ERROR, 0, parser.error);
+	json_decref(oidc_options_parse(settings, &parser));
+	config_problems_add_errors(&problems, &errors);
 }
 
 static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s *loop)
@@ -156,12 +161,15 @@ static enum status start_sign_in(struct feature_context *self)
 	const struct sign_in_settings *settings = self->settings;
 	const struct node_config *config = self->host->config;
 	const char *problem = find_problem(config, settings);
+	AUTO_ERROR_LIST errors = {0};
 	struct oauth_options_parser parser = {
-	    .warn = log_warning, .arg = self->host->log, .error = "out of memory"};
+	    .warn = log_warning, .arg = self->host->log, .errors = &errors};
 	struct sign_in *state = self->state;
+	char text[CONFIG_MESSAGE_MAX];
 
-	if (problem == NULL && oidc_options_parse(settings, &parser, &state->options) != ST_OK)
-		problem = parser.error;
+	state->options = oidc_options_parse(settings, &parser);
+	if (problem == NULL && error_list_format(&errors, NULL, text, sizeof text) != ST_OK)
+		problem = text;
 	if (problem != NULL) {
 		log_line(self->host->log, LOG_ERROR, "Cannot turn on sign-in: %s", problem);
 		return ST_INVALID;

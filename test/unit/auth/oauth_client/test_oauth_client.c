@@ -6,7 +6,7 @@
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
-static struct oauth_options_parser parser = {.use = OAUTH_CONNECTION, .name = "oauth"};
+static char error[256];
 
 static struct bytes_view requote(const char *text)
 {
@@ -21,9 +21,12 @@ static struct bytes_view requote(const char *text)
 static json_t *parse_options(const char *text, enum status expected)
 {
 	json_t *value = oauth_parse_document(requote(text));
-	json_t *options = NULL;
+	AUTO_ERROR_LIST errors = {0};
+	const struct oauth_options_parser parser = {
+	    .use = OAUTH_CONNECTION, .name = "oauth", .errors = &errors};
+	json_t *options = oauth_options_parse(&parser, value);
 
-	assert_int_equal(oauth_options_parse(&parser, value, &options), expected);
+	assert_int_equal(error_list_format(&errors, NULL, error, sizeof error), expected);
 	json_decref(value);
 	return options;
 }
@@ -41,8 +44,8 @@ TEST(invalid_options_are_rejected)
 	    {"{'authMethod': 'basic'}", "client_secret_basic"}};
 
 	for (size_t i = 0; i < COUNT_OF(cases); i++) {
-		assert_null(parse_options(cases[i][0], ST_INVALID));
-		assert_non_null(strstr(parser.error, cases[i][1]));
+		json_decref(parse_options(cases[i][0], ST_INVALID));
+		assert_non_null(strstr(error, cases[i][1]));
 	}
 }
 

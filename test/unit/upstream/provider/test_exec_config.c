@@ -17,7 +17,7 @@ static void call_command_tool(const char *command, const char *arguments, char r
 	json_t *params =
 	    json_pack("{s:o}", "arguments", json_loads(arguments, JSON_ALLOW_NUL, NULL));
 	struct test_call a = {.call = {.ops = &test_call_ops, .params = params}};
-	char reason[EXEC_ERROR_MAX] = "";
+	AUTO_ERROR_LIST errors = {0};
 	struct exec_provider *p;
 	struct catalog *c;
 	uv_loop_t loop;
@@ -26,12 +26,11 @@ static void call_command_tool(const char *command, const char *arguments, char r
 	c = catalog_new();
 	p = exec_provider_new();
 	exec_provider_set_loop(p, &loop, NULL);
-	assert_int_equal(
-	    exec_provider_add(p,
-	                      json_pack("{s:{s:{s:o, s:{s:s}}}}", "tools", "say", "command", argv,
-	                                "inputSchema", "type", "object"),
-	                      "test", c, reason),
-	    ST_OK);
+	exec_provider_add(p,
+	                  json_pack("{s:{s:{s:o, s:{s:s}}}}", "tools", "say", "command", argv,
+	                            "inputSchema", "type", "object"),
+	                  c, &errors);
+	assert_int_equal(errors.n, 0);
 	a.call.entry = catalog_find(c, CATALOG_TOOL, "say");
 	a.call.entry->provider->start(a.call.entry->provider, &a.call);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
@@ -67,16 +66,15 @@ TEST(argument_containing_nul_is_rejected)
 
 TEST(executable_cannot_depend_on_an_argument)
 {
-	char reason[EXEC_ERROR_MAX] = "";
+	AUTO_ERROR_LIST errors = {0};
 	struct exec_provider *p = exec_provider_new();
 	struct catalog *c = catalog_new();
 
-	assert_int_equal(
-	    exec_provider_add(p, json_pack("{s:{s:{s:[s]}}}", "tools", "any", "command", "{{a}}"),
-	                      "test", c, reason),
-	    ST_INVALID);
-	assert_string_equal(
-	    reason, "test: tools, any: the executable name must not contain a {{placeholder}}");
+	exec_provider_add(p, json_pack("{s:{s:{s:[s]}}}", "tools", "any", "command", "{{a}}"), c,
+	                  &errors);
+	assert_int_equal(errors.status, ST_INVALID);
+	assert_string_equal(errors.items[0].message,
+	                    "tools, any: the executable name must not contain a {{placeholder}}");
 	catalog_free(c);
 	exec_provider_free(p);
 }
