@@ -19,7 +19,8 @@ enum {
 	WORK_PER_BYTE = 16,
 	WORK_MAX = 128 << 20,
 	WORK_PER_PATTERN_ITEM = 4,
-	PATTERN_STEPS_MAX = 100000, /* per start position; bounds PCRE2's backtracking memory */
+	PATTERN_STEPS_MAX = 100000,      /* per start position */
+	PATTERN_HEAP_MAX_KIB = 32 << 10, /* for backtracking; each step saves every capture group */
 };
 
 struct pattern {
@@ -33,16 +34,36 @@ struct schema {
 	struct pattern patterns[SCHEMA_PATTERNS_MAX];
 	size_t n_patterns;
 	pcre2_match_context *limits;
-	pcre2_match_data *match;
 };
 
 /* --- Compilation ----------------------------------------------------------------------------- */
+
+/* JSON Schema writes a code point as \uXXXX or \u{X}, and PCRE2 as \x{X}. The option for the first
+ * forms makes the last one a repeated "x", so it is set only for a pattern that needs it. */
+static pcre2_code *compile_pattern(const struct schema *s, const char *text, int *ret_error)
+{
+	pcre2_compile_context *context = pcre2_compile_context_create(NULL);
+	const bool has_pcre_escapes = strstr(text, "\\x{") != NULL && strstr(text, "\\u") == NULL;
+	const uint32_t options =
+	    PCRE2_UTF | PCRE2_DOLLAR_ENDONLY | PCRE2_AUTO_CALLOUT | (s->strict ? 0 : PCRE2_UCP);
+	pcre2_code *code;
+	PCRE2_SIZE at;
+
+	*ret_error = PCRE2_ERROR_NOMEMORY;
+	if (context == NULL)
+		return NULL;
+	if (!has_pcre_escapes)
+		(void)pcre2_set_compile_extra_options(context, PCRE2_EXTRA_ALT_BSUX);
+	code = pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED, options, ret_error, &at,
+	                     context);
+	pcre2_compile_context_free(context);
+	return code;
+}
 
 static enum status add_pattern(struct schema *s, const char *text, char *reason)
 {
 	PCRE2_UCHAR pcre_error[128];
 	pcre2_code *code;
-	PCRE2_SIZE at;
 	int error;
 
 	if (s->n_patterns == SCHEMA_PATTERNS_MAX) {
@@ -50,10 +71,7 @@ static enum status add_pattern(struct schema *s, const char *text, char *reason)
 		               SCHEMA_PATTERNS_MAX);
 		return ST_INVALID;
 	}
-	code = pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED,
-	                     PCRE2_UTF | (s->strict ? 0 : PCRE2_UCP) | PCRE2_DOLLAR_ENDONLY |
-	                         PCRE2_ALT_BSUX | PCRE2_AUTO_CALLOUT,
-	                     &error, &at, NULL);
+	code = compile_pattern(s, text, &error);
 	if (code == NULL) {
 		(void)pcre2_get_error_message(error, pcre_error, sizeof pcre_error);
 		(void)snprintf(reason, SCHEMA_REASON_MAX, "pattern \"%.200s\": %s", text,
@@ -170,9 +188,9 @@ static enum status compile_document(json_t *document, bool strict, struct schema
 	s->document = json_incref(document);
 	s->strict = strict;
 	s->limits = pcre2_match_context_create(NULL);
-	s->match = pcre2_match_data_create(1, NULL);
-	if (s->limits != NULL && s->match != NULL) {
+	if (s->limits != NULL) {
 		(void)pcre2_set_match_limit(s->limits, PATTERN_STEPS_MAX);
+		(void)pcre2_set_heap_limit(s->limits, PATTERN_HEAP_MAX_KIB);
 		st = compile_schema(s, document, 0, reason);
 	}
 	if (st == ST_OK)
@@ -198,7 +216,6 @@ void schema_free(struct schema *s)
 		return;
 	for (size_t i = 0; i < s->n_patterns; i++)
 		pcre2_code_free(s->patterns[i].code);
-	pcre2_match_data_free(s->match);
 	pcre2_match_context_free(s->limits);
 	json_decref(s->document);
 	free(s);
@@ -373,6 +390,7 @@ static bool match_pattern(struct validator *v, const struct pattern *pattern, co
 	const struct schema *s = v->schema;
 	const pcre2_code *code = pattern->code;
 	struct match_progress progress = {.validator = v, .pattern = pattern->text};
+	pcre2_match_data *match;
 	int result;
 
 	if (!validator_charge(v, SCHEMA_WORK_PER_VALUE + len))
@@ -382,7 +400,11 @@ static bool match_pattern(struct validator *v, const struct pattern *pattern, co
 	progress.refuses_dot = s->strict && has_line_break(text, len);
 	(void)pcre2_pattern_info(code, PCRE2_INFO_BACKREFMAX, &progress.backreferences);
 	(void)pcre2_set_callout(s->limits, charge_pattern_item, &progress);
-	result = pcre2_match(code, (PCRE2_SPTR)text, len, 0, 0, s->match, s->limits);
+	/* Since 10.41, match data keeps the backtracking memory until it is freed. Without match
+	 * data, pcre2_match() returns an error. */
+	match = pcre2_match_data_create(1, NULL);
+	result = pcre2_match(code, (PCRE2_SPTR)text, len, 0, 0, match, s->limits);
+	pcre2_match_data_free(match);
 	/* An aborted match is not a mismatch, which "not" would turn into success. */
 	if (result < 0 && result != PCRE2_ERROR_NOMATCH)
 		v->exhausted = true;

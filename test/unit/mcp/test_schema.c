@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "lib/base/buf.h"
+
 #include "testing.h"
 
 static json_t *parse_json(const char *text)
@@ -77,6 +79,30 @@ TEST(an_aborted_match_is_not_a_mismatch)
 {
 	assert_validation("{\"not\":{\"pattern\":\"^(a+)+$|b\"}}",
 	                  "\"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaab\"", over_budget);
+}
+
+TEST(each_escape_of_a_code_point_matches_it)
+{
+	assert_validation("{\"pattern\":\"^\\\\u00e9\\\\u{1F600}$\"}", "\"\\u00e9\\ud83d\\ude00\"",
+	                  "");
+	assert_validation("{\"pattern\":\"^[\\\\x{4e00}-\\\\x{9fa5}]$\"}", "\"\\u4e2d\"", "");
+	assert_validation("{\"pattern\":\"^\\\\x{41}$\"}", "\"A\"", "");
+	assert_validation("{\"pattern\":\"^\\\\u{41}$\"}", "\"A\"", "");
+}
+
+/* Each step of this match would save 1,000 groups, or 300 MB in all. */
+TEST(backtracking_memory_is_limited)
+{
+	AUTO_BUF schema = buf_with_limit(SIZE_MAX);
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
+
+	buf_printf(&schema, "{\"pattern\":\"^(?:0|1)*$|");
+	for (int i = 0; i < 1000; i++)
+		buf_printf(&schema, "(x)");
+	buf_printf(&schema, "\"}");
+	buf_printf(&value, "\"%010000d\"", 0);
+	assert_validation(buf_text(&schema), buf_text(&value), over_budget);
+	assert_validation(buf_text(&schema), "\"0101\"", "");
 }
 
 TEST(invalid_schema_is_rejected_with_a_reason)
