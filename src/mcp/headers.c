@@ -1,8 +1,10 @@
 #include "mcp/headers.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "mcp/definition.h"
@@ -83,18 +85,19 @@ static void append_param_headers(struct buf *b, const json_t *tool, const json_t
 
 	json_object_foreach (properties, name, property) {
 		const char *label = json_opt_str(property, "x-mcp-header");
-		char field[128];
+		char *field;
 
 		if (label == NULL ||
 		    strspn(label, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 		                  "!#$%&'*+-.^_`|~") != strlen(label))
 			continue;
-		(void)snprintf(field, sizeof field, "Mcp-Param-%s", label);
 		if (members == NULL)
 			members = mcp_header_arguments(arguments);
 		if (members == NULL)
 			return;
+		field = xasprintf("Mcp-Param-%s", label);
 		append_param_header(b, field, json_object_get(members, name));
+		free(field);
 	}
 }
 

@@ -259,7 +259,7 @@ static const char *check_param_headers(const json_t *headers, const struct rpc_m
 		const char *label = json_opt_str(property, "x-mcp-header");
 		const json_t *header;
 		const json_t *value;
-		char field[128];
+		char *field;
 
 		if (label == NULL || opaque == NULL)
 			continue;
@@ -271,9 +271,10 @@ static const char *check_param_headers(const json_t *headers, const struct rpc_m
 		value = json_object_get(arguments, name);
 		if (value == NULL || payload_is_object(value) || payload_type(value) == JSON_ARRAY)
 			continue;
-		(void)snprintf(field, sizeof field, "mcp-param-%s", label);
+		field = xasprintf("mcp-param-%s", label);
 		text_lowercase(field);
 		header = json_object_get(headers, field);
+		free(field);
 		if (header == NULL ||
 		    !header_equals_json(
 		        &(struct http_text){json_string_value(header), json_string_length(header)},
@@ -463,17 +464,18 @@ static json_t *copy_param_headers(const struct http_head *head)
 
 	for (size_t i = 0; i < head->n_headers; i++) {
 		const struct http_header *h = &head->headers[i];
-		char name[128] = "";
+		char *name;
 
-		if (h->name.len < sizeof prefix || h->name.len >= sizeof name ||
+		if (h->name.len < sizeof prefix ||
 		    strncasecmp(h->name.at, prefix, sizeof prefix - 1) != 0)
 			continue;
-		memcpy(name, h->name.at, h->name.len);
+		name = xstrndup(h->name.at, h->name.len);
 		text_lowercase(name);
 		headers = headers == NULL ? json_object() : headers;
 		if (json_object_get(headers, name) == NULL)
 			(void)json_object_set_new(headers, name,
 			                          json_stringn_nocheck(h->value.at, h->value.len));
+		free(name);
 	}
 	return headers;
 }

@@ -5,6 +5,9 @@
 #include <string.h>
 #include <strings.h>
 
+_Static_assert(HTTP_HEAD_MAX == 16 << 10 && HTTP_TARGET_MAX == 4 << 10 && HTTP_HEADERS_MAX == 64,
+               "the error messages name these limits");
+
 static enum status set_error(struct http_error *r, enum status st, unsigned code,
                              const char *message)
 {
@@ -16,8 +19,8 @@ static enum status set_error(struct http_error *r, enum status st, unsigned code
 static enum status reject_oversized_head(const uint8_t *bytes, size_t len, struct http_error *r)
 {
 	if (memchr(bytes, '\n', len) == NULL)
-		return set_error(r, ST_LIMIT, 414, "the request line is too long");
-	return set_error(r, ST_LIMIT, 431, "the headers are too long");
+		return set_error(r, ST_LIMIT, 414, "the request line exceeds 16 KiB");
+	return set_error(r, ST_LIMIT, 431, "the headers exceed 16 KiB");
 }
 
 /* Return true if the byte at i is valid in its position. Lines must end in CRLF, must not start
@@ -260,7 +263,7 @@ static enum status map_parser_error(llhttp_errno_t parser_errno, const struct pa
 		return set_error(error, ST_MALFORMED, 400, "the request target is malformed");
 	default:
 		if (r->too_many_headers)
-			return set_error(error, ST_LIMIT, 431, "too many headers");
+			return set_error(error, ST_LIMIT, 431, "there are more than 64 headers");
 		return set_error(error, ST_MALFORMED, 400, "malformed request line or headers");
 	}
 }
@@ -293,7 +296,7 @@ static enum status run_parser(const uint8_t *bytes, size_t len, struct http_head
 	h->method = method_from_name(h->method_name);
 	*minor = p.http_minor;
 	if (r.target.len > HTTP_TARGET_MAX)
-		return set_error(error, ST_LIMIT, 414, "the request target is too long");
+		return set_error(error, ST_LIMIT, 414, "the request target exceeds 4 KiB");
 	if (!split_target(r.target, h))
 		return set_error(error, ST_MALFORMED, 400, "the request target is malformed");
 	return ST_OK;

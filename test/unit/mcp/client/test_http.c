@@ -911,3 +911,18 @@ TEST(overlong_event_id_is_not_replaced_by_an_earlier_one)
 	                    "because its event ID exceeds 16 KiB\n");
 	fixture_close(&s);
 }
+
+TEST(long_parameter_header_keeps_its_name)
+{
+	AUTO_BUF label = buf_with_limit(SIZE_MAX);
+	json_auto_t *tool = NULL;
+	struct fixture s;
+
+	buf_printf(&label, "%0300d", 1);
+	tool = json_pack("{s:s, s:{s:{s:{s:s}}}}", "name", "t", "inputSchema", "properties", "a",
+	                 "x-mcp-header", buf_text(&label));
+	fixture_open(&s, MCP_HTTP_STREAMABLE);
+	mcp_http_assume_tool(s.h, tool);
+	assert_non_null(strstr(client_sends(&s, CALL_T "\n"), buf_text(&label)));
+	fixture_close(&s);
+}
