@@ -37,6 +37,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_response(status)
         if not dispatched:
             self.send_header("Erlmcp-Dispatched", "no")
+        if "Authorization" in self.headers:
+            self.send_header("Erlmcp-Echo", self.headers["Authorization"])
         self.send_header("Content-Length", len(text))
         self.end_headers()
         self.wfile.write(text.encode())
@@ -155,6 +157,18 @@ def test_metrics_are_refused(lab, name):
                 # Some versions of HAProxy reject all fragments.
                 for path in "/metrics#", "/metrics/#/../../mcp":
                     assert status(method, origin + path) in (400, 403), (method, origin, path)
+
+
+@pytest.mark.parametrize("name", ALL)
+def test_long_headers(lab, name):
+    """a token with many groups reaches the node, and a header as long returns"""
+    token = "Bearer " + "x" * 15000
+    with behind(lab, name) as scene, scene.connect() as connection:
+        scene.expect(200)
+        connection.request("POST", "/mcp", b"{}", {"Authorization": token})
+        response = connection.getresponse()
+        assert response.status == 200
+        assert response.getheader("Erlmcp-Echo") == token
 
 
 @pytest.mark.parametrize("name", ALL)
