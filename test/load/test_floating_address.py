@@ -3,11 +3,12 @@
 The cases share one deployment. deploy/test_keepalived.py runs the same configuration under systemd.
 """
 
+import contextlib
 import time
 
 import pytest
 
-from floating_hosts import FloatingHosts
+from floating_hosts import REQUEST_ERRORS, FloatingHosts
 from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import premise
 
@@ -21,6 +22,8 @@ LAST_CHECKS_S = 2  # a check that was running when a fault ended, and the next o
 @pytest.fixture(scope="module", name="deployment")
 def fixture_deployment():
     with FloatingHosts() as lab, lab.on_bridge():
+        # Like a router, the client keeps an ARP entry until it is told otherwise.
+        lab.fabric.on(0, *"ip ntable change name arp_cache dev br0 base_reachable 3600000".split())
         lab.serve()
         yield lab
 
@@ -88,6 +91,39 @@ def test_another_host_is_cut_off(lab):
     lab.wait_served()
     lab.heal()
     expect_address_stayed(lab, holder, transitions)
+
+
+def count_resets(lab, requests):
+    """Return how often a client that keeps its connection loses it, at four requests a second."""
+    resets = 0
+    with contextlib.closing(lab.client.open_connection()) as connection:
+        for _ in range(requests):
+            try:
+                connection.request("GET", "/readyz")
+                connection.getresponse().read()
+            except REQUEST_ERRORS:
+                resets += 1
+                connection.close()
+            lab.pass_time(0.25)
+    return resets
+
+
+def test_one_link_is_cut(lab):
+    """while two hosts have the address, connections last, and clients follow the one that keeps it"""
+    holder, lowest = lab.wait_settled(), lab.nodes[0]
+    if holder is lowest:  # the higher address wins, and only the loser has the clients
+        lab.isolate(holder)
+        wait_check_fails(holder)
+        lab.heal()
+        holder = lab.wait_settled()
+    lab.cut(holder, lowest)
+    wait_until(lambda: len(lab.holders()) == 2, WAIT_TIMEOUT_S, "two hosts have the address", 0.1)
+    lab.wait_served()
+    resets = count_resets(lab, 40)
+    premise(resets <= 2, f"the connection was reset {resets} times")  # each host announces once
+
+    lab.heal()
+    lab.wait_settled()
 
 
 def test_nodes_restart(lab):
