@@ -315,6 +315,9 @@ static SSL_CTX *new_library_context(enum tls_role role)
 		return NULL;
 	}
 	(void)SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
+	/* Many clients omit close_notify. Both protocols delimit their messages, so truncation
+	 * cannot go unnoticed. */
+	(void)SSL_CTX_set_options(ctx, SSL_OP_IGNORE_UNEXPECTED_EOF);
 	(void)SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
 	(void)SSL_CTX_set_max_cert_list(ctx, CHAIN_BYTES_MAX);
 	/* Clients resume with tickets, which cost the server no memory. */
@@ -469,9 +472,12 @@ static int transport_write(BIO *bio, const char *bytes, int len)
 
 static long transport_control(BIO *bio, int command, long number, void *pointer)
 {
-	(void)bio;
+	const struct tls_stream *t = BIO_get_data(bio);
+
 	(void)number;
 	(void)pointer;
+	if (command == BIO_CTRL_EOF)
+		return t->eof;
 	return command == BIO_CTRL_FLUSH;
 }
 
@@ -565,10 +571,6 @@ static enum status failure_status(struct tls_stream *t, int result)
 	if (code == SSL_ERROR_WANT_READ || code == SSL_ERROR_WANT_WRITE)
 		return ST_AGAIN;
 	if (code == SSL_ERROR_ZERO_RETURN)
-		return ST_CLOSED;
-	/* Many clients omit close_notify. Both protocols delimit their messages, so truncation
-	 * cannot go unnoticed. */
-	if (code == SSL_ERROR_SYSCALL && t->eof)
 		return ST_CLOSED;
 	t->error = code == SSL_ERROR_SYSCALL ? "connection lost" : take_library_error();
 	if (verified != X509_V_OK)

@@ -222,3 +222,18 @@ TEST(send_to_closed_socket_fails)
 	assert_int_equal(tls_stream_send(f->server, f->message, 1, &n), ST_IO);
 	assert_string_equal(tls_stream_error(f->server), "connection lost");
 }
+
+TEST(client_that_omits_close_notify_still_receives_its_response)
+{
+	struct fixture *f = *state;
+	uint8_t plain[TLS_RECORD_MAX];
+	size_t len;
+
+	assert_int_equal(shutdown(f->client_fd, SHUT_WR), 0);
+	assert_int_equal(tls_stream_read(f->server, plain, sizeof plain, &len), ST_CLOSED);
+	assert_int_equal(tls_stream_read(f->server, plain, sizeof plain, &len), ST_CLOSED);
+	assert_int_equal(send_until_full(f, 0, 100), 100);
+	tls_stream_shutdown(f->server);
+	assert_int_equal(run_client(f), ST_CLOSED);
+	assert_int_equal(f->received.len, 100);
+}
