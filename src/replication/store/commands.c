@@ -170,6 +170,8 @@ static enum store_result check_put_limits(const struct store *s, const struct co
                                           const struct key_slot *slot)
 {
 	const struct bytes_view *value = &cmd->fields.strings[0];
+	const size_t tables_max =
+	    s->version >= STATE_VERSION_0_11 ? TABLES_BYTES_MAX : SESSION_BYTES_MAX;
 	size_t grow = value->len;
 	size_t shrink = 0;
 	struct session_attrs attrs;
@@ -185,8 +187,7 @@ static enum store_result check_put_limits(const struct store *s, const struct co
 	if (grow <= shrink)
 		return RESULT_OK;
 	if (is_exempt(s, cmd, grow - shrink) &&
-	    session_bytes(slot->session) + grow - shrink <=
-	        (s->version >= STATE_VERSION_0_11 ? TABLES_BYTES_MAX : SESSION_BYTES_MAX))
+	    session_bytes(slot->session) + grow - shrink <= tables_max)
 		return RESULT_OK;
 	if (session_bytes(slot->session) + grow - shrink > s->limits.session_bytes)
 		return RESULT_SESSION_LIMIT;
