@@ -44,8 +44,7 @@ static void discover_server(struct http_fetch *fetch, const struct upstream_conf
 		if (fetch->failure[0] != '\0' && fetch->code < 300)
 			(void)snprintf(discovery.error, sizeof discovery.error,
 			               "fetching its OAuth metadata failed: %s", fetch->failure);
-		else if (fetch->code / 100 != 3 ||
-		         !discovery_follow_redirect(&discovery, fetch->location))
+		else if (!discovery_follow_redirect(&discovery, fetch->code, fetch->location))
 			discovery_on_response(&discovery, fetch->code, buf_view(&fetch->body));
 	}
 	if (discovery.server == NULL)

@@ -23,7 +23,8 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'package/store.c', 'catalog/tool_set_status.c', 'config/tool_sets.c',
   'document.c', 'trial.c', 'config/literals.c', 'config/arguments.c',
   'login.c', 'instance/login.c', 'instance/token.c',
-  'auth/client_certificate.c', 'process/cgroup_tree.c', 'process/container.c',
+  'auth/client_certificate.c', 'auth/token_response.c',
+  'process/cgroup_tree.c', 'process/container.c',
   'config/registries.c', 'diagnostics/advice.c',
   'config/grants.c', 'process/disk_quota.c', 'transport/http.c', 'transport/stdio.c',
   'transport/signed_headers.c', 'signed_identity.c')

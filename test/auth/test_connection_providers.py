@@ -28,7 +28,7 @@ class Handler(OAuthHandler):
         if path in self.server.moved:
             return 307, None, {"Location": self.server.moved[path]}
         if path in self.server.errors:
-            return *self.server.errors[path], {}
+            return *self.server.errors[path], self.server.error_headers
         status, body, headers = super().route(path, parameters)
         return *(self.server.shape(body) if path == "/token" else (status, body)), headers
 
@@ -50,7 +50,13 @@ class Upstream(ProtectedUpstream):
             lambda tokens: (200, tokens),
         )
         self.moved = {}  # the target of a redirect, by path
+        self.error_headers = {}
+        self.token_len = 0  # to which tokens are padded
         self.socket.listen(64)
+
+    def new_secret(self, kind):
+        secret = super().new_secret(kind)
+        return secret.ljust(self.token_len, "x") if kind in ("access", "refresh") else secret
 
     def complete_response(self, response, grant, form):
         return response
@@ -66,16 +72,17 @@ class Site:
         self.lab, self.name, self.upstream, self.links = lab, name, upstream, {}
         lab.sites.append(upstream.issuer)
 
-    def configure(self, **oauth):
+    def configure(self, *others, **oauth):
+        """Replace the servers file with this upstream, and with other sites that share its entry."""
+
         def changes(node):
             return len(
                 node.log.grep(f"{self.name}: (each user must connect|configuration changed)")
             )
 
         before = {node: changes(node) for node in self.lab.nodes}
-        rewrite(
-            self.lab, **{self.name: {"url": self.upstream.url, "state": "session", "oauth": oauth}}
-        )
+        entry = {"url": self.upstream.url, "state": "session", "oauth": oauth}
+        rewrite(self.lab, **{site.name: entry for site in (self, *others)})
         wait_until(
             lambda: all(changes(node) > n for node, n in before.items()), 30, "the entry is loaded"
         )
@@ -407,3 +414,95 @@ def test_false_codes_leave_the_rate_limit_to_others(site):
     assert site.upstream.counts["authorization_code"] <= 18
     site.upstream.authorize = authorize
     site.connect()
+
+
+DEAD_TOKEN = 403, {"error": "unauthorized_client", "error_description": "refresh_token is invalid"}
+
+
+@pytest.mark.parametrize("client", ["registered", "configured"])
+def test_dead_token_blamed_on_the_client(site, client):
+    """as at Atlassian: the user is asked to connect again, and the shared client stays"""
+    if client == "configured":
+        site.preregister()
+    else:
+        site.configure()
+    site.connect()
+    site.upstream.errors["/token"] = DEAD_TOKEN
+    site.upstream.expire_access_tokens()
+    assert LINK in site.call()
+    site.upstream.errors.clear()
+    site.connect()
+    assert site.upstream.counts["register"] == (client == "registered")
+
+
+def test_revocation_spares_other_connections(site):
+    """a token that shares its application with another connection is revoked together with that"""
+    provider, lab = site.upstream, site.lab
+    mail, drive = site, Site(lab, site.name + "drive", provider)
+    callbacks = [f"{lab.public_url}/connect/callback/{each.name}" for each in (mail, drive)]
+    provider.add_client("app", "first-secret", *callbacks)
+    provider.revoke = lambda form: provider.revoke_user("alice") or {}  # as at Google
+    mail.configure(drive, issuer=provider.issuer, clientId="app", clientSecret="first-secret")
+    mail.connect()
+    drive.connect()
+
+    lab.browser.submit(lab.browser.open("/account"), "Disconnect", having=mail.name)
+    wait_until(
+        lambda: all(node.log.grep(f"connection to {mail.name} waits") for node in lab.nodes),
+        30,
+        "every node holds the revocation back",
+    )
+    assert LINK in mail.call()
+    assert '"text": "alice"' in drive.call()
+
+    lab.browser.submit(lab.browser.open("/account"), "Disconnect", having=drive.name)
+    wait_until(
+        lambda: len({form["token"] for path, form in provider.requests if path == "/revoke"}) == 2,
+        30,
+        "both tokens are revoked",
+    )
+
+
+def test_provider_asks_to_wait(site):
+    """a call waits out a short Retry-After, and reports a long one without asking again"""
+
+    def token_requests():
+        return sum(path == "/token" for path, _ in upstream.requests)
+
+    upstream = site.upstream
+    site.configure()
+    site.connect()
+    upstream.errors["/token"], upstream.error_headers = (429, {}), {"Retry-After": "2"}
+    upstream.on_token = lambda form: upstream.errors.clear()
+    upstream.expire_access_tokens()
+    assert '"text": "alice"' in site.call()
+
+    upstream.errors["/token"], upstream.error_headers = (429, {}), {"Retry-After": "600"}
+    upstream.expire_access_tokens()
+    before = token_requests()
+    wait_until(lambda: re.search(r"retry in 59[0-7] s", site.call()), 30, "the delay counts down")
+    assert token_requests() == before + 1
+
+
+def test_long_tokens(site):
+    """tokens of 8 kB work, and the error for longer ones names the limit"""
+    site.configure()
+    site.upstream.token_len = 8192
+    site.connect()
+    site.refresh()
+    site.refresh()
+    site.upstream.shape = lambda tokens: (200, {**tokens, "refresh_token": "x" * 16385})
+    assert "a token of more than 16 KiB" in site.open_link().text
+
+
+def test_long_challenge(site):
+    """the scopes in a challenge of several kilobytes are requested"""
+    scope = " ".join(f"https://notes.example/scopes/{number}" for number in range(100))
+    site.upstream.challenge += f', scope="{scope}"'
+    site.configure()
+    wait_until(
+        lambda: "is connected" in site.open_link().text
+        and site.upstream.last("/authorize")["scope"] == scope,
+        30,
+        "the challenge's scopes are requested",
+    )

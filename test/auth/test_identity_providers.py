@@ -1,6 +1,7 @@
 """Sign-in with providers that deviate, fail or are flooded, and the recipes of doc/guides/identity-providers.md."""
 
 import concurrent.futures
+import html
 import json
 import re
 import shlex
@@ -12,11 +13,14 @@ import guides
 import scrape
 from audit import Audited
 from cookie_browser import CookieBrowser
+from gateway import Gateway, python, rewrite
+from http_upstream import Handler, HttpUpstream
 from identity_vendors import VENDORS
 from lab import WAIT_TIMEOUT_S, wait_until
 from login_client import Client
-from oauth_servers import OAuthHandler, with_query
+from oauth_servers import OAuthHandler, OpenIdProvider, ProtectedUpstream, with_query
 from sign_in_cluster import CLIENT_ID, CLIENT_SECRET, SignInCluster
+from team import User
 
 
 class Cluster(Audited, SignInCluster):
@@ -31,12 +35,12 @@ def shared_cluster():
 
 
 def intercept(monkeypatch, path, respond):
-    """Answer the requests for a path with the (status, body) that respond(parameters) returns, if any."""
+    """Answer the requests for a path with the (status, body[, headers]) that respond(parameters) returns, if any."""
     original = OAuthHandler.route
 
     def route(handler, requested, parameters):
         response = requested == path and respond(parameters)
-        return (*response, {}) if response else original(handler, requested, parameters)
+        return (*response, {})[:3] if response else original(handler, requested, parameters)
 
     monkeypatch.setattr(OAuthHandler, "route", route)
 
@@ -94,6 +98,8 @@ def send_false_code(lab, address="203.0.113.1"):
         (400, "invalid_grant", 400, False),
         (400, "invalid_request", 400, True),
         (400, "unauthorized_client", 503, True),
+        (403, "unauthorized_client", 400, True),
+        (403, "mfa_required", 400, False),
         (401, "access_denied", 503, True),
         (429, "invalid_grant", 503, True),
         (500, "invalid_grant", 503, True),
@@ -447,3 +453,118 @@ def test_recipe(heading):
         client.refresh()
         vendor.revoke_user("alice")
         assert client.try_refresh().status == 400 and client.statuses() == {401}
+
+
+def test_provider_asks_to_wait(lab, monkeypatch):
+    """the client receives the delay, the node does not ask again, and other users are not held up"""
+    client, other = Client(lab, "walt").redeem(), Client(lab, "olga").redeem()
+    node = lab.nodes[0]
+    refused = []
+
+    def refuse(form):
+        if "refresh_token" not in form:
+            return None
+        refused.append(form)
+        return 429, {}, {"Retry-After": "600"}
+
+    intercept(monkeypatch, "/token", refuse)
+    for _ in range(2):
+        response = client.try_refresh(node)
+        assert response.status == 503
+        assert 1 < int(response.headers["Retry-After"]) <= 600
+    assert len(refused) == 1
+    monkeypatch.undo()
+    other.keep(other.try_refresh(node))
+
+
+def test_long_tokens(lab, monkeypatch):
+    """a user with 200 groups and a refresh token of 16 KiB is rechecked, and more is an error"""
+    new_secret, length = lab.provider.new_secret, {"refresh": 16384}
+    monkeypatch.setattr(
+        lab.provider, "new_secret", lambda kind: new_secret(kind).ljust(length.get(kind, 0), "x")
+    )
+    lab.provider.claims["lena"]["groups"] = ["dev", *(f"{number:064}" for number in range(200))]
+    client = Client(lab, "lena").redeem().refresh().refresh()
+    lab.provider.revoke_user("lena")
+    assert client.try_refresh().status == 400
+    length["refresh"] += 1
+    assert "a token of more than 16 KiB" in CookieBrowser(lab, "lena").open("/sign-in").text
+
+
+def test_provider_redirects_its_documents(monkeypatch):
+    """sign-in follows redirects of the metadata, the keys and the userinfo within the origin"""
+    paths = {"/.well-known/openid-configuration", "/jwks", "/userinfo"}
+    route = OAuthHandler.route
+
+    def redirect(handler, path, parameters):
+        if path in paths:
+            return 302, None, {"Location": "/moved" + path}
+        return route(handler, path.removeprefix("/moved"), parameters)
+
+    monkeypatch.setattr(OAuthHandler, "route", redirect)
+    with SignInCluster(1) as lab:
+        lab.provider.claims["alice"]["groups"] = None  # so that the userinfo is needed
+        lab.serve().sign_in("alice")
+        assert {"/moved" + path for path in paths} <= {path for path, _ in lab.provider.requests}
+
+
+def test_disconnecting_keeps_logins_of_the_same_application():
+    """a connection that shares its client with sign-in is deleted, but not revoked"""
+    with ProtectedUpstream() as notes, SignInCluster(1, notes={"url": notes.url}) as lab:
+        provider = lab.provider
+        callbacks = [
+            lab.public_url + path for path in ("/sign-in/callback", "/connect/callback/mail")
+        ]
+        provider.add_client(CLIENT_ID, CLIENT_SECRET, *callbacks)
+        oauth = {"issuer": provider.issuer, "clientId": CLIENT_ID, "clientSecret": CLIENT_SECRET}
+        browser = lab.serve().sign_in("alice")
+        rewrite(lab, mail={"url": notes.url, "oauth": oauth})
+
+        def connect():
+            link = re.search(
+                r'href="([^"]*/connect\?upstream=mail[^"]*)"', browser.open("/account").body
+            )
+            return link and "is connected" in browser.open(html.unescape(link[1])).text
+
+        wait_until(connect, 30, "the account is connected")
+        browser.submit(browser.open("/account"), "Disconnect", having="mail")
+        wait_logged(lab, "sign-in uses the same application")
+        assert provider.counts["revoke"] == 0
+
+
+def test_long_access_token():
+    """a JWT with 256 groups runs a write on the node that has its session, and on another"""
+    with SignInCluster(3, provider=False, words=python("words")) as lab, OpenIdProvider() as idp:
+        resource = lab.public_url + "/mcp"
+        lab.settings.update(ERLMCP_OAUTH_ISSUER=idp.issuer, ERLMCP_OAUTH_RESOURCE=resource)
+        del lab.settings["ERLMCP_ACCOUNT_URL"]
+        lab.serve("words")
+        groups = [f"{number:036}" for number in range(256)]
+        token = idp.sign(
+            idp.claims_of(
+                "alice", iss=idp.issuer, aud=resource, exp=2**33, scope="mcp", groups=groups
+            )
+        )
+        assert len(token) > 12000
+        user = User(lab.nodes[0], "alice", token).initialize()
+        for user.node in lab.nodes:
+            result = user.request("tools/call", name="words_remember", arguments={"word": "a"})
+            assert not result["result"].get("isError"), result
+
+
+def test_token_endpoint_asks_a_client_to_wait(monkeypatch):
+    """the client credentials grant of an upstream reports Retry-After, and tries no other method"""
+    requests = []
+
+    def refuse(handler, form):
+        requests.append(form)
+        handler.respond(403, {"message": "rate limit exceeded"}, Retry_After="600")
+
+    monkeypatch.setattr(Handler, "issue_token", refuse)
+    with HttpUpstream(secret="secret") as web:
+        token_url = web.url.replace("/mcp", "/token")
+        oauth = {"tokenUrl": token_url, "clientId": "gateway", "clientSecret": "secret"}
+        with Gateway(web={"url": web.url, "oauth": oauth}) as lab:
+            lab.start()
+            wait_logged(lab, "the provider asks to wait 600 s")
+            assert len(requests) == 1

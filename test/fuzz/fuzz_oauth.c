@@ -30,7 +30,7 @@ static void refresh_keys(struct key_refresh *r, struct bytes_view body, bool dis
 	const char *url;
 
 	while ((url = key_refresh_poll(r, now_us, &timeout_ms)) != NULL) {
-		struct key_response response = {NULL, 200, "", body};
+		struct key_response response = {.code = 200, .location = "", .body = body};
 
 		assert(oauth_url_is_secure(url));
 		if (discovered && r->state == REFRESH_DISCOVERING)

@@ -82,7 +82,7 @@ struct authorization_error authorization_parse(struct http_text query, const jso
 		    "redirect_uri is not registered for this client, or its host is "
 		    "not in account_client_hosts";
 	else if (st != ST_OK && st != ST_NOT_FOUND)
-		error.description = "state is repeated, malformed or too long";
+		error.description = "state is repeated, malformed or longer than 1535 bytes";
 	else if (!field_equals(query, "response_type", "code"))
 		error = (struct authorization_error){"unsupported_response_type",
 		                                     "response_type must be code"};

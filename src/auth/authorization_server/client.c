@@ -9,7 +9,7 @@
 static const char id_prefix[] = "dcr_";
 static const char no_redirect[] =
     "redirect_uris must include an http URL on loopback, or an https URL on a host that the "
-    "operator has listed in account_client_hosts";
+    "operator has listed in account_client_hosts. The first 16 count, with up to 511 bytes each";
 
 json_t *client_parse_json(struct bytes_view text)
 {

@@ -439,7 +439,9 @@ enum exchange_action exchange_on_recheck(struct exchange *exchange,
 	} else {
 		buf_printf(&exchange->identity, "%s", verdict->identity);
 		exchange->verdict = buf_status(&exchange->identity);
-		set_reason(exchange, status_text(exchange->verdict));
+		set_reason(exchange, exchange->verdict == ST_LIMIT
+		                         ? "the user's groups exceed 32 KiB"
+		                         : status_text(exchange->verdict));
 	}
 	return exchange_read(exchange);
 }
@@ -457,8 +459,9 @@ void exchange_init(struct exchange *exchange, const struct token_request *reques
 	                              .claim_id = random[0] | 1,
 	                              .verdict = ST_AGAIN};
 	memcpy(exchange->salt, &random[1], sizeof exchange->salt);
-	buf_init(&exchange->identity, LOGIN_RECORD_MAX / 2);
-	buf_init(&exchange->provider_token, LOGIN_RECORD_MAX / 2);
+	buf_init(&exchange->identity, 32 << 10);
+	buf_init(&exchange->provider_token,
+	         LOGIN_RECORD_MAX / 2); /* fits OAUTH_TOKEN_MAX, sealed */
 	buf_init(&exchange->value, SIZE_MAX);
 }
 

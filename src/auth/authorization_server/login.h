@@ -17,7 +17,7 @@ enum {
 	LOGIN_CODE_LIFETIME_MS = 120000,
 	LOGIN_ACCESS_LIFETIME_MS = 3600000,
 	LOGIN_GENERATIONS_MAX = 16,
-	LOGIN_RECORD_MAX = 32768,     /* bytes in the value of a row */
+	LOGIN_RECORD_MAX = 48 << 10,  /* bytes in the value of a row */
 	LOGINS_PER_USER_MAX = 32,     /* beyond this, the least recently refreshed is revoked */
 	LOGIN_CODES_PER_USER_MAX = 8, /* likewise for pending logins */
 };

@@ -45,8 +45,9 @@ struct token_error token_form_parse(struct http_text body, bool revoke, const ch
 	    !read_optional(body, "redirect_uri", ret->redirect_uri, sizeof ret->redirect_uri) ||
 	    !read_optional(body, "code_verifier", ret->code_verifier, sizeof ret->code_verifier))
 		return (struct token_error){
-		    "invalid_request", "client_id, redirect_uri or code_verifier is repeated, too "
-		                       "long or not UTF-8"};
+		    "invalid_request",
+		    "client_id, redirect_uri or code_verifier is repeated, not UTF-8, "
+		    "or longer than 8191, 2047 or 128 bytes respectively"};
 	if (revoke)
 		return read_token(body, "token", LOGIN_REFRESH_TOKEN, &ret->request);
 	st = form_field(body, "grant_type", grant_type, sizeof grant_type);

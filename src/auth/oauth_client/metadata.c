@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/url.h"
+
 static size_t length_without_slash(const char *url)
 {
 	const size_t len = strlen(url);
@@ -20,6 +22,16 @@ void oauth_metadata_url(const char *issuer, enum oauth_metadata_location locatio
 	               location == OAUTH_METADATA_OAUTH ? "oauth-authorization-server"
 	                                                : "openid-configuration",
 	               (int)(len - split), issuer + split);
+}
+
+bool oauth_follow_redirect(const char *url, unsigned http_status, const char *location,
+                           unsigned *count, char ret[SERVER_URL_MAX])
+{
+	if (http_status / 100 != 3 || *count == OAUTH_REDIRECTS_MAX ||
+	    !url_resolve_same_origin(url, location, ret))
+		return false;
+	++*count;
+	return true;
 }
 
 bool oauth_issuers_match(const char *a, const char *b)

@@ -26,6 +26,14 @@ enum oauth_metadata_location {
 void oauth_metadata_url(const char *issuer, enum oauth_metadata_location location,
                         char ret[SERVER_URL_MAX]);
 
+enum { OAUTH_REDIRECTS_MAX = 6 }; /* for the documents of one discovery or sign-in together */
+#define OAUTH_REDIRECT_RULE "only six redirects within the origin are followed"
+
+/* If the response to a GET of url is a redirect that may be followed, store its target in ret,
+ * which may be url, increment *count and return true. */
+bool oauth_follow_redirect(const char *url, unsigned http_status, const char *location,
+                           unsigned *count, char ret[SERVER_URL_MAX]);
+
 /* Return whether two issuers are equal apart from a final slash, which means that they have the
  * same metadata. Returns false if either is NULL. */
 bool oauth_issuers_match(const char *a, const char *b);

@@ -228,9 +228,26 @@ static void read_error(const struct oauth_request *request, unsigned http_status
 	free(description);
 }
 
-/* GitHub and Slack have codes of their own, which they send with status 200. Entra sends
- * interaction_required when its policy needs a new sign-in. Auth0 rejects a client with 401
- * access_denied, Dex a token with 400 invalid_request, and Glewlwyd with an empty 400. */
+/* Atlassian reports a dead code or token as unauthorized_client, which means elsewhere that the
+ * client's secret is wrong. request may be NULL. */
+static bool blames_grant(const struct oauth_request *request, unsigned http_status,
+                         const json_t *document)
+{
+	const char *description = json_get_str(document, "error_description");
+	const char *code = json_get_str(document, "error");
+	const bool is_refresh =
+	    request != NULL && oauth_lists(request->parameters, "grant_type", "refresh_token");
+
+	if (is_refresh && http_status == 403 && strcmp(code, "unauthorized_client") == 0)
+		return true;
+	return !matches("invalid_client*", code) && !matches("*client*", description) &&
+	       matches("*@(refresh?token|authorization?code)*", description) &&
+	       matches("*@(invalid|expired|revoked|unknown)*", description);
+}
+
+/* GitHub and Slack have codes of their own, which they send with status 200. Entra and Auth0 send
+ * interaction_required and mfa_required when a policy needs a new sign-in. Auth0 rejects a client
+ * with 401 access_denied, Dex a token with 400 invalid_request, and Glewlwyd with an empty 400. */
 static enum oauth_outcome classify_error(unsigned http_status, const char *code, bool is_page)
 {
 	if (http_status == 502 || http_status == 504) /* a proxy has given up on the server */
@@ -239,9 +256,12 @@ static enum oauth_outcome classify_error(unsigned http_status, const char *code,
 	    matches("@(temporarily_unavailable|server_error|slow_down|too_many_requests)", code))
 		return OAUTH_UNAVAILABLE;
 	if (matches("@(invalid_grant|bad_refresh_token|invalid_refresh_token|bad_verification_code|"
-	            "interaction_required|login_required|consent_required)",
+	            "@(interaction|login|consent|account_selection|mfa|mfa_registration)_required)",
 	            code))
 		return http_status == 401 ? OAUTH_REJECTED : OAUTH_REFUSED;
+	if (matches("@(token_revoked|token_expired|expired_token|account_inactive|password_leaked)",
+	            code))
+		return OAUTH_REJECTED;
 	if (http_status == 401 && matches("@(invalid|expired)_@(token|code)", code))
 		return OAUTH_REJECTED;
 	if (http_status == 401 || matches("*_client?(_id|_secret|_credentials)", code))
@@ -296,6 +316,8 @@ struct oauth_response oauth_response_read(const struct oauth_request *request, u
 		response.outcome = classify_error(http_status, response.error.code,
 		                                  document == NULL && body.len > 0);
 	}
+	if (response.outcome == OAUTH_BAD_CLIENT && blames_grant(request, http_status, document))
+		response.outcome = OAUTH_REJECTED;
 	return response;
 }
 
@@ -305,6 +327,13 @@ struct oauth_response oauth_response_missing(const char *failure, bool sent)
 
 	oauth_error_set(&response.error, failure, NULL, NULL);
 	return response;
+}
+
+int64_t oauth_wait_ms(unsigned http_status, int64_t retry_after_ms)
+{
+	if (http_status < 400)
+		return 0;
+	return retry_after_ms < OAUTH_WAIT_MAX_MS ? retry_after_ms : OAUTH_WAIT_MAX_MS;
 }
 
 bool oauth_request_retry(struct oauth_request *request, struct oauth_response *response)

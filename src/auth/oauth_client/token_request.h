@@ -6,6 +6,9 @@
 #include "auth/oauth_client/metadata.h"
 #include "lib/base/buf.h"
 
+enum { OAUTH_TOKEN_MAX = 16 << 10 }; /* bytes in a token that is stored */
+#define OAUTH_TOKEN_TOO_LONG "the provider issued a token of more than 16 KiB"
+
 /* Why a request has failed, in printable ASCII and without the request's secrets. */
 struct oauth_error {
 	char code[64];     /* the provider's "error" if that is one word, or "" */
@@ -83,6 +86,7 @@ enum oauth_outcome {
 struct oauth_response {
 	enum oauth_outcome outcome;
 	struct oauth_error error; /* empty for OAUTH_ISSUED */
+	int64_t wait_ms;          /* for which the server has asked not to be sent it again, or 0 */
 	/* For OAUTH_ISSUED, and otherwise zero. */
 	json_t *tokens;
 	const char *access_token;  /* safe in a header */
@@ -97,6 +101,12 @@ struct oauth_response oauth_response_read(const struct oauth_request *request, u
 
 /* Describe a request that got no complete response. sent is true if it may have arrived. */
 struct oauth_response oauth_response_missing(const char *failure, bool sent);
+
+enum { OAUTH_WAIT_MAX_MS = 3600 * 1000 };
+
+/* Return how long to wait before repeating a request, given the delay in the Retry-After of its
+ * response. A provider's mistake stops requests for at most OAUTH_WAIT_MAX_MS. */
+int64_t oauth_wait_ms(unsigned http_status, int64_t retry_after_ms);
 
 /* If the response rejects the client and another method remains, encode the request with it and
  * return true: the caller sends it again. Nothing else is retried, because a server that has

@@ -27,7 +27,7 @@ struct signature_key {
 
 struct jwks {
 	size_t n;
-	struct signature_key keys[JWKS_KEYS_MAX];
+	struct signature_key keys[];
 };
 
 const struct jose_algorithm *jose_find_algorithm(const char *name, size_t len)
@@ -171,8 +171,8 @@ enum status jwks_import(const json_t *document, struct jwks **ret)
 
 	if (!json_is_array(keys))
 		return ST_MALFORMED;
-	set = xcalloc(1, sizeof *set);
-	for (size_t i = 0; i < json_array_size(keys) && set->n < JWKS_KEYS_MAX; i++) {
+	set = xcalloc(1, sizeof *set + json_array_size(keys) * sizeof set->keys[0]);
+	for (size_t i = 0; i < json_array_size(keys); i++) {
 		if (import_key(json_array_get(keys, i), &set->keys[set->n]))
 			set->n++;
 	}

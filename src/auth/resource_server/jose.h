@@ -11,8 +11,8 @@
 #include "lib/base/status.h"
 
 enum {
-	JWKS_KEYS_MAX = 64,    /* usable keys in a set; further ones are ignored */
-	JWS_BYTES_MAX = 16384, /* length of a compact JWS */
+	JWS_BYTES_MAX =
+	    64 << 10, /* of a compact JWS; no request or token response has room for more */
 };
 
 /* The list of all supported algorithms. */

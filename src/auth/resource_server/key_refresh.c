@@ -10,12 +10,12 @@
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
 
-enum { REDIRECTS_MAX = 3 };
-
 void key_refresh_init(struct key_refresh *r, const struct resource_server_settings *settings)
 {
-	*r = (struct key_refresh){
-	    .settings = settings, .checked_us = INT64_MIN, .started_us = INT64_MIN};
+	*r = (struct key_refresh){.settings = settings,
+	                          .checked_us = INT64_MIN,
+	                          .started_us = INT64_MIN,
+	                          .resume_us = INT64_MIN};
 }
 
 void key_refresh_close(struct key_refresh *r)
@@ -28,6 +28,11 @@ void key_refresh_close(struct key_refresh *r)
 void key_refresh_demand(struct key_refresh *r)
 {
 	r->demanded = true;
+}
+
+bool key_refresh_has_answered(const struct key_refresh *r, int64_t wanted_us)
+{
+	return r->checked_us >= wanted_us || r->resume_us > wanted_us + KEY_REFRESH_TIMEOUT_US / 2;
 }
 
 static void set_metadata_url(struct key_refresh *r)
@@ -51,7 +56,7 @@ static bool is_due(const struct key_refresh *r, int64_t now_us)
 		wait_us = KEY_REFRESH_RETRY_US;
 	if (r->demanded || wait_us < KEY_REFRESH_PAUSE_US)
 		wait_us = KEY_REFRESH_PAUSE_US;
-	return now_us >= r->started_us + wait_us;
+	return now_us >= r->started_us + wait_us && now_us >= r->resume_us;
 }
 
 const char *key_refresh_poll(struct key_refresh *r, int64_t now_us, int64_t *ret_timeout_ms)
@@ -175,16 +180,15 @@ void key_refresh_on_response(struct key_refresh *r, const struct key_response *r
 		finish(r, response->failure);
 		return;
 	}
-	if (response->code / 100 == 3 && r->redirects++ < REDIRECTS_MAX &&
-	    url_resolve_same_origin(r->url, response->location, r->url))
+	if (oauth_follow_redirect(r->url, response->code, response->location, &r->redirects,
+	                          r->url))
 		return;
-	if (response->code >= 500 ||
+	if (response->code >= 500 || response->code == 429 ||
 	    (response->code != 200 && (r->is_openid || r->state == REFRESH_FETCHING))) {
 		(void)snprintf(problem, sizeof problem, "HTTP status %u%s", response->code,
-		               response->code / 100 == 3
-		                   ? "; only three redirects within the origin are followed"
-		                   : "");
+		               response->code / 100 == 3 ? "; " OAUTH_REDIRECT_RULE : "");
 		finish(r, problem);
+		r->resume_us = response->resume_us;
 		return;
 	}
 	document = response->code == 200 ? parse(response->body) : NULL;

@@ -40,6 +40,7 @@ struct key_refresh {
 	bool in_flight; /* url has been handed out */
 	bool demanded;
 	int64_t started_us;
+	int64_t resume_us; /* see struct key_response */
 	unsigned location; /* which well-known URL is tried; the one that worked is kept */
 	unsigned locations_tried;
 	unsigned redirects;
@@ -52,6 +53,7 @@ struct key_response {
 	unsigned code;
 	const char *location; /* the Location header, or "" */
 	struct bytes_view body;
+	int64_t resume_us; /* until when an error asks to wait, or 0 */
 };
 
 /* Initialize r, whose first refresh is due immediately. settings must outlive it. */
@@ -61,6 +63,10 @@ void key_refresh_close(struct key_refresh *r);
 
 /* Ask for a refresh that starts from now on, as soon as KEY_REFRESH_PAUSE_US allows. */
 void key_refresh_demand(struct key_refresh *r);
+
+/* Return whether someone who has wanted a refresh since wanted_us should stop waiting: one has
+ * started and ended since, or the last one failed and the provider has asked for a long pause. */
+bool key_refresh_has_answered(const struct key_refresh *r, int64_t wanted_us);
 
 /* Return the URL to request now, or NULL. *ret_timeout_ms receives the time limit of the request.
  */

@@ -22,6 +22,7 @@ void oidc_provider_init(struct oidc_provider *provider, const struct sign_in_set
 	                       .clock_skew_ms = CLOCK_SKEW_MS,
 	                       .jwks_refresh_interval_ms = KEYS_INTERVAL_MS}};
 	memcpy(provider->token_settings.issuer, settings->issuer, sizeof settings->issuer);
+	memcpy(provider->token_settings.ca_file, settings->ca_file, sizeof settings->ca_file);
 	(void)snprintf(provider->redirect_uri, sizeof provider->redirect_uri,
 	               "%s" OIDC_CALLBACK_PATH, base_url);
 	key_refresh_init(&provider->discovery, &provider->token_settings);
@@ -29,6 +30,7 @@ void oidc_provider_init(struct oidc_provider *provider, const struct sign_in_set
 	provider->discovery.options = options;
 	if (json_opt_str(options, "authorizationUrl") == NULL ||
 	    json_opt_str(options, "tokenUrl") == NULL ||
+	    strlen(json_get_str(options, "jwksUrl")) >= OAUTH_SETTING_MAX ||
 	    !oauth_url_is_secure(json_get_str(options, "jwksUrl")))
 		return;
 	(void)snprintf(provider->token_settings.jwks_uri, OAUTH_SETTING_MAX, "%s",
@@ -155,7 +157,7 @@ static bool await_discovery(struct sign_in_exchange *exchange, int64_t now_us)
 
 	if (exchange->discovery_wanted_us == 0)
 		exchange->discovery_wanted_us = now_us;
-	if (discovery->checked_us >= exchange->discovery_wanted_us)
+	if (key_refresh_has_answered(discovery, exchange->discovery_wanted_us))
 		return false;
 	key_refresh_demand(discovery);
 	return true;
@@ -256,6 +258,8 @@ static enum sign_in_step complete_claims(struct sign_in_exchange *exchange)
 		return exchange->claims == NULL ? finish(exchange, OIDC_VERIFIED, NULL)
 		                                : read_user(exchange);
 	exchange->phase = PHASE_USERINFO;
+	(void)snprintf(exchange->userinfo_url, sizeof exchange->userinfo_url, "%s", exchange->url);
+	exchange->url = exchange->userinfo_url;
 	buf_reset(&exchange->request.body);
 	buf_reset(headers);
 	buf_printf(headers, "Authorization: Bearer %s\nAccept: application/json\n",
@@ -337,6 +341,10 @@ enum sign_in_step sign_in_exchange_poll(struct sign_in_exchange *exchange, int64
 		return exchange->outcome;
 	if (exchange->in_flight)
 		return OIDC_WAIT;
+	if (exchange->phase == PHASE_USERINFO) { /* it was redirected */
+		exchange->in_flight = true;
+		return OIDC_SEND;
+	}
 	return exchange->phase == PHASE_TOKEN ? request_tokens(exchange, now_us)
 	                                      : verify_id_token(exchange, now_us, wall_ms);
 }
@@ -412,8 +420,11 @@ static void on_token_response(struct sign_in_exchange *exchange, unsigned code)
 	const bool is_refusal = refuses_grant(exchange, code);
 
 	exchange->error = response->error;
-	if (response->refresh_token != NULL && strlen(response->refresh_token) < OIDC_TOKEN_SIZE)
-		exchange->refresh_token = response->refresh_token;
+	if (response->refresh_token != NULL && strlen(response->refresh_token) > OAUTH_TOKEN_MAX) {
+		(void)finish(exchange, OIDC_UNAVAILABLE, OAUTH_TOKEN_TOO_LONG);
+		return;
+	}
+	exchange->refresh_token = response->refresh_token;
 	if (outcome == OAUTH_BAD_CLIENT)
 		(void)finish(exchange, OIDC_UNAVAILABLE,
 		             "the identity provider rejects oidc_client_id or oidc_client_secret");
@@ -440,7 +451,7 @@ static void on_userinfo_failure(struct sign_in_exchange *exchange, const char *f
 {
 	const struct oidc_provider *provider = exchange->provider;
 	const char *groups = provider->settings->groups_claim;
-	char status[sizeof "HTTP 4294967295"];
+	char status[sizeof "HTTP 4294967295; " OAUTH_REDIRECT_RULE];
 
 	if (exchange->claims == NULL && (code == 401 || code == 403) &&
 	    !provider->userinfo_has_groups) {
@@ -450,7 +461,8 @@ static void on_userinfo_failure(struct sign_in_exchange *exchange, const char *f
 	            oauth_find_claim(exchange->claims, groups) != NULL)) {
 		(void)read_user(exchange);
 	} else {
-		(void)snprintf(status, sizeof status, "HTTP %u", code);
+		(void)snprintf(status, sizeof status, "HTTP %u%s", code,
+		               code / 100 == 3 ? "; " OAUTH_REDIRECT_RULE : "");
 		oauth_error_set(&exchange->error, code == 0 ? failure : status, NULL, NULL);
 		(void)finish(exchange, OIDC_UNAVAILABLE,
 		             "the ID token lacks the user's name, verified address or groups, and "
@@ -476,6 +488,17 @@ static void on_userinfo(struct sign_in_exchange *exchange, json_t *userinfo)
 		(void)finish(exchange, OIDC_UNAVAILABLE, out_of_memory);
 	else
 		(void)read_user(exchange);
+}
+
+bool sign_in_exchange_follow_redirect(struct sign_in_exchange *exchange, unsigned code,
+                                      const char *location)
+{
+	if (exchange->phase != PHASE_USERINFO ||
+	    !oauth_follow_redirect(exchange->userinfo_url, code, location, &exchange->redirects,
+	                           exchange->userinfo_url))
+		return false;
+	exchange->in_flight = false;
+	return true;
 }
 
 void sign_in_exchange_on_response(struct sign_in_exchange *exchange, const char *failure,

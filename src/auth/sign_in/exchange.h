@@ -13,7 +13,7 @@
 
 enum {
 	OIDC_SECRET_SIZE = 44,  /* 256 random bits in base64url, and a NUL */
-	OIDC_TOKEN_SIZE = 8192, /* of a code or a refresh token, with its NUL */
+	OIDC_TOKEN_SIZE = 8192, /* of a code, with its NUL */
 };
 
 /* The provider. It must not be moved. */
@@ -83,6 +83,8 @@ struct sign_in_exchange {
 	bool is_probe;
 	bool sends_wrong_secret; /* the probe tests whether a secret in the body is checked */
 	json_t *claims;
+	char userinfo_url[SERVER_URL_MAX];
+	unsigned redirects;
 };
 
 /* Start redeeming an authorization code. Copies the arguments. */
@@ -102,6 +104,11 @@ void sign_in_exchange_init_probe(struct sign_in_exchange *exchange, struct oidc_
  * Call it after starting, after a response, and whenever the discovery has finished a refresh. */
 enum sign_in_step sign_in_exchange_poll(struct sign_in_exchange *exchange, int64_t now_us,
                                         int64_t wall_ms);
+
+/* Follow a redirect of the userinfo endpoint, as oauth_follow_redirect() does. If this returns
+ * false, pass the response to sign_in_exchange_on_response(). */
+bool sign_in_exchange_follow_redirect(struct sign_in_exchange *exchange, unsigned code,
+                                      const char *location);
 
 /* Process the response to the request in flight. failure says why none has arrived, or is "". */
 void sign_in_exchange_on_response(struct sign_in_exchange *exchange, const char *failure,

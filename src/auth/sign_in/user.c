@@ -110,6 +110,8 @@ static const char *explain_missing_email(const json_t *claims)
 		return "the provider sent no verified email address: have it send email and "
 		       "email_verified (in Microsoft Entra ID, the optional claims email and "
 		       "xms_edov), or set oidc_user_claim to a claim that users cannot change";
+	if (strlen(json_get_str(claims, "email")) >= OIDC_NAME_SIZE)
+		return "the email address is longer than 200 bytes";
 	if (!is_true(find_verification(claims)))
 		return "the provider marks the email address as unverified: verify it there, or "
 		       "set oidc_user_claim to a claim that users cannot change";

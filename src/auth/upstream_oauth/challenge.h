@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+enum { CHALLENGE_SIZE = 8192 }; /* of a header with its NUL, and thus of any of its parameters */
+
 /* Copy the unquoted value of the Bearer challenge's parameter into ret, a buffer of cap bytes, with
  * a terminating NUL. Returns false, with ret empty, if it is missing, empty or too long. */
 bool challenge_parameter(const char *header, const char *name, char *ret, size_t cap);

@@ -105,6 +105,14 @@ PRINTF(2, 3) static void fail(struct discovery *discovery, const char *format, .
 	oauth_sanitize(discovery->error);
 }
 
+/* url may be NULL. */
+static void check_length(struct discovery *discovery, const char *what, const char *url)
+{
+	if (url != NULL && strlen(url) > DISCOVERY_URL_MAX)
+		fail(discovery, "its %s has %zu bytes; the limit is %d", what, strlen(url),
+		     DISCOVERY_URL_MAX);
+}
+
 static bool is_configured(const struct discovery *discovery, const char *key)
 {
 	return json_object_get(discovery->options, key) != NULL ||
@@ -132,6 +140,7 @@ static void check_endpoints(struct discovery *discovery, json_t *metadata)
 	for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
 		const char *url = json_opt_str(metadata, members[i]);
 
+		check_length(discovery, members[i], url);
 		if (!is_acceptable_url(discovery, url))
 			(void)json_object_del(metadata, members[i]);
 		else if (!has_host_of(url, discovery->issuer))
@@ -192,6 +201,7 @@ static void select_issuer(struct discovery *discovery)
 	discovery->issuer = json_incref(named != NULL ? named : selected);
 	issuer = json_string_value(discovery->issuer);
 	(void)json_array_clear(discovery->candidates);
+	check_length(discovery, "issuer", issuer);
 	if (!is_acceptable_url(discovery, issuer)) {
 		fail(discovery, "its authorization server has no valid HTTPS URL");
 	} else if (named == NULL && !has_host_of(issuer, discovery->resource)) {
@@ -227,7 +237,8 @@ static void join_scopes(struct discovery *discovery, const json_t *scopes)
 			                     "%s%s", len == 0 ? "" : " ", scope);
 	}
 	if (len >= sizeof discovery->scope)
-		fail(discovery, "it lists too many scopes; set \"scope\" in \"oauth\"");
+		fail(discovery, "its scopes exceed %d bytes; set \"scope\" in \"oauth\"",
+		     DISCOVERY_SCOPE_SIZE - 1);
 }
 
 static void read_resource_metadata(struct discovery *discovery, const json_t *document)
@@ -290,7 +301,7 @@ void discovery_start(struct discovery *discovery, const char *url, const char *c
 	struct url parts;
 	json_auto_t *formatted = parse_trimmed(url, &parts) ? format_origin(&parts) : NULL;
 	const char *origin = json_string_value(formatted);
-	char named[DISCOVERY_URL_MAX + 1];
+	char named[CHALLENGE_SIZE];
 
 	*discovery =
 	    (struct discovery){.options = json_incref(options), .candidates = json_array()};
@@ -303,6 +314,7 @@ void discovery_start(struct discovery *discovery, const char *url, const char *c
 		if (challenge_parameter(challenge, "resource_metadata", named, sizeof named) &&
 		    is_acceptable_url(discovery, named))
 			add_candidate(discovery, json_string(named));
+		check_length(discovery, "resource_metadata", named);
 		add_candidate(discovery, json_sprintf(location, origin, parts.path));
 		add_candidate(discovery, json_sprintf(location, origin, ""));
 	}
@@ -316,13 +328,14 @@ const char *discovery_next_url(const struct discovery *discovery)
 	           : json_string_value(json_array_get(discovery->candidates, 0));
 }
 
-bool discovery_follow_redirect(struct discovery *discovery, const char *location)
+bool discovery_follow_redirect(struct discovery *discovery, unsigned http_status,
+                               const char *location)
 {
 	char url[SERVER_URL_MAX];
 
-	return url_resolve_same_origin(discovery_next_url(discovery), location, url) &&
+	return oauth_follow_redirect(discovery_next_url(discovery), http_status, location,
+	                             &discovery->redirects, url) &&
 	       is_acceptable_url(discovery, url) &&
-	       discovery->redirects++ < DISCOVERY_REDIRECTS_MAX &&
 	       json_array_set_new(discovery->candidates, 0, json_string(url)) == 0;
 }
 
@@ -333,7 +346,8 @@ void discovery_on_response(struct discovery *discovery, unsigned http_status,
 	const char *url = discovery_next_url(discovery);
 	/* The first requests contain the upstream's path, which may be a secret. */
 	json_auto_t *outcome =
-	    json_sprintf("HTTP %u from %.*s", http_status, (int)url_origin_length(url), url);
+	    json_sprintf("HTTP %u from %.*s%s", http_status, (int)url_origin_length(url), url,
+	                 http_status / 100 == 3 ? "; " OAUTH_REDIRECT_RULE : "");
 
 	if (http_status / 100 != 2 && http_status != 404 && discovery->refusal == NULL)
 		discovery->refusal = json_incref(outcome);

@@ -11,13 +11,13 @@
 #include <stdbool.h>
 
 #include "auth/oauth_client/metadata.h"
+#include "auth/upstream_oauth/challenge.h"
 #include "lib/base/json.h"
 
 enum {
 	DISCOVERY_ERROR_SIZE = 768,
-	DISCOVERY_URL_MAX = 1024,    /* bytes in a URL from metadata */
-	DISCOVERY_SCOPE_SIZE = 2048, /* including the NUL */
-	DISCOVERY_REDIRECTS_MAX = 6, /* in one discovery */
+	DISCOVERY_URL_MAX = 1024,              /* bytes in a URL from metadata */
+	DISCOVERY_SCOPE_SIZE = CHALLENGE_SIZE, /* including the NUL */
 };
 
 /* The JSON members are owned. */
@@ -46,9 +46,10 @@ void discovery_start(struct discovery *discovery, const char *url, const char *c
  * start, not counting redirects. */
 const char *discovery_next_url(const struct discovery *discovery);
 
-/* Handle a redirect from that URL. Returns false if it leaves the origin or is one too many; pass
- * it to discovery_on_response() then. */
-bool discovery_follow_redirect(struct discovery *discovery, const char *location);
+/* Follow the response from that URL if oauth_follow_redirect() does. If this returns false, pass it
+ * to discovery_on_response(). */
+bool discovery_follow_redirect(struct discovery *discovery, unsigned http_status,
+                               const char *location);
 
 /* Handle the complete response from that URL. */
 void discovery_on_response(struct discovery *discovery, unsigned http_status,

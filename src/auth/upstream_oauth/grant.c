@@ -148,7 +148,7 @@ bool grant_configure(json_t *grant, const char *issuer, const json_t *options)
 
 static bool set_token(json_t *grant, const char *name, const char *token)
 {
-	return token != NULL && strlen(token) <= GRANT_TOKEN_MAX &&
+	return token != NULL && strlen(token) <= OAUTH_TOKEN_MAX &&
 	       json_object_set_new(grant, name, json_string(token)) == 0;
 }
 
@@ -157,7 +157,10 @@ bool grant_set_tokens(json_t *grant, const struct oauth_response *response, int6
 {
 	if (!set_token(grant, "access_token", response->access_token))
 		return false;
-	(void)set_token(grant, "refresh_token", response->refresh_token); /* or the old one stays */
+	/* Without a new refresh token, the old one stays. */
+	if (response->refresh_token != NULL &&
+	    !set_token(grant, "refresh_token", response->refresh_token))
+		return false;
 	/* A token without a lifetime, or one that cannot be refreshed, is used until it is
 	 * rejected. */
 	row->renew_ms = row->expires_ms = INT64_MAX;

@@ -13,9 +13,8 @@
 struct keyring;
 
 enum {
-	GRANT_TOKEN_MAX = 16 << 10, /* bytes in one token */
-	GRANT_KEY_SIZE = 200,       /* of a row's key, including the NUL */
-	GRANT_DIGEST_SIZE = 65,     /* including the NUL */
+	GRANT_KEY_SIZE = 200,   /* of a row's key, including the NUL */
+	GRANT_DIGEST_SIZE = 65, /* including the NUL */
 };
 
 /* grants_table maps grant_key() to an encoded struct grant_row. */
@@ -74,7 +73,8 @@ json_t *grant_unseal(const struct keyring *keyring, const char *key, const struc
 bool grant_configure(json_t *grant, const char *issuer, const json_t *options);
 
 /* Store the tokens of a response that arrived at the Unix time now_ms in grant, and set
- * row->renew_ms and row->expires_ms. Returns false if it has none that can be stored. */
+ * row->renew_ms and row->expires_ms. Returns false if it has none, or one exceeds OAUTH_TOKEN_MAX.
+ */
 bool grant_set_tokens(json_t *grant, const struct oauth_response *response, int64_t now_ms,
                       struct grant_row *row);
 

@@ -162,6 +162,12 @@ enum grant_action grant_refresh_on_response(struct grant_refresh *refresh,
 	return write_row(refresh, outcome == OAUTH_REFUSED ? NULL : &row, GRANT_COMMITTING);
 }
 
+void grant_refresh_postpone(struct grant_refresh *refresh, int64_t until_ms)
+{
+	if (until_ms > refresh->retry_at_ms)
+		refresh->retry_at_ms = until_ms;
+}
+
 bool grant_refresh_extends(struct grant_refresh *refresh, const struct table_row *stored,
                            int64_t now_ms)
 {

@@ -95,6 +95,9 @@ enum grant_action grant_refresh_on_response(struct grant_refresh *refresh,
                                             enum oauth_outcome outcome,
                                             const struct grant_row *issued, int64_t now_ms);
 
+/* After grant_refresh_on_response(), send these tokens no sooner than until_ms. */
+void grant_refresh_postpone(struct grant_refresh *refresh, int64_t until_ms);
+
 /* Return whether to extend the claim now, by writing stored, a recent copy of the row or NULL, over
  * its own revision. The outcome of that write does not matter. */
 bool grant_refresh_extends(struct grant_refresh *refresh, const struct table_row *stored,

@@ -21,8 +21,6 @@
 #include "lib/http/forwarding.h"
 #include "replication/table/mirror.h"
 
-enum { BASIC_CREDENTIALS_MAX = 1024 }; /* bytes of decoded "user:password" */
-
 /* Return the host part of "name", "name:port" or "[address]:port". */
 static struct http_text host_name(const struct http_text *host)
 {
@@ -325,7 +323,7 @@ static enum auth_result admit_user(struct authentication *a)
 static enum auth_result check_credential(struct authentication *a, const struct http_head *head)
 {
 	struct http_text credential = get_credentials(head, "Bearer ");
-	AUTO_BUF plain = buf_with_limit(BASIC_CREDENTIALS_MAX);
+	AUTO_BUF plain = buf_with_limit(HTTP_HEAD_MAX);
 	enum auth_result result;
 
 	if (a->gateway->config.oauth != NULL || a->gateway->config.account_url != NULL)

@@ -12,12 +12,12 @@
 
 #include "auth/resource_server/key_refresh.h"
 #include "auth/resource_server/token_cache.h"
+#include "gateway/auth/key_fetch.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/alloc.h"
 #include "lib/base/url.h"
-#include "lib/http/io/pool.h"
 #include "lib/os/async_writer.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/regular_file.h"
@@ -36,18 +36,10 @@ struct resource_server {
 	struct frontend *frontend;
 	struct key_refresh refresh;
 	struct token_cache *tokens;
-	struct queue waiting; /* struct authentication: requests that wait for a refresh */
+	uint64_t cached_version; /* of the keys that verified them */
+	struct queue waiting;    /* struct authentication: requests that wait for a refresh */
 
-	struct http_pool *pool;
-	struct http_pool_user http;
-	uint64_t request_id;
-	struct { /* of the request in flight */
-		bool complete;
-		unsigned code;
-		char failure[KEY_REFRESH_ERROR_MAX];
-		char location[SERVER_URL_MAX];
-		struct buf body;
-	} response;
+	struct key_fetch http; /* its pool is NULL unless the server is open */
 
 	char *keys_path;
 	struct async_writer *writer;
@@ -65,7 +57,7 @@ static void load_keys(struct resource_server *s)
 
 	if (regular_file_read(s->keys_path, &text, &cause) == ST_OK && text.len > 0)
 		(void)key_refresh_restore(&s->refresh, buf_view(&text));
-	s->saved_version = s->refresh.version;
+	s->saved_version = s->cached_version = s->refresh.version;
 }
 
 /* An outdated file would bring back withdrawn keys, so it is removed if it cannot be replaced. */
@@ -90,37 +82,6 @@ static void save_keys(struct resource_server *s)
 
 /* --- Fetching keys --------------------------------------------------------------------------- */
 
-static void on_headers(struct http_pool_user *u, uint64_t request_id,
-                       const struct http_client_head *head)
-{
-	struct resource_server *s = CONTAINER_OF(u, struct resource_server, http);
-
-	(void)request_id;
-	s->response.code = head->code;
-	(void)snprintf(s->response.location, sizeof s->response.location, "%s", head->location);
-}
-
-static void on_complete(struct http_pool_user *u, uint64_t request_id, const char *failure,
-                        bool sent)
-{
-	struct resource_server *s = CONTAINER_OF(u, struct resource_server, http);
-
-	(void)request_id;
-	(void)sent;
-	s->response.complete = true;
-	if (failure != NULL)
-		(void)snprintf(s->response.failure, sizeof s->response.failure, "%s", failure);
-}
-
-static void on_body(struct http_pool_user *u, uint64_t request_id, const void *bytes, size_t len)
-{
-	struct resource_server *s = CONTAINER_OF(u, struct resource_server, http);
-
-	buf_bytes(&s->response.body, bytes, len);
-	if (buf_status(&s->response.body) != ST_OK)
-		on_complete(u, request_id, "the response exceeds 256 KiB", true);
-}
-
 static void update_alarm(const struct resource_server *s)
 {
 	const bool has_keys = jwks_count(s->refresh.keys) > 0;
@@ -142,46 +103,17 @@ const char *resource_server_problem(const struct resource_server *server)
 	return server->refresh.failures == 0 ? "" : server->refresh.error;
 }
 
-static void process_response(struct resource_server *s)
+static void on_refreshed(struct key_fetch *keys)
 {
-	const uint64_t version = s->refresh.version;
+	struct resource_server *s = CONTAINER_OF(keys, struct resource_server, http);
 
-	http_pool_cancel(&s->http, s->request_id); /* it is still running if it is too large */
-	key_refresh_on_response(
-	    &s->refresh, &(struct key_response){
-	                     s->response.failure[0] == '\0' ? NULL : s->response.failure,
-	                     s->response.code, s->response.location, buf_view(&s->response.body)});
-	buf_close(&s->response.body);
-	s->response.complete = false;
-	if (s->refresh.state != REFRESH_IDLE)
-		return;
-	if (s->refresh.version != version)
+	if (s->refresh.version != s->cached_version)
 		token_cache_clear(s->tokens);
+	s->cached_version = s->refresh.version;
 	if (s->refresh.version != s->saved_version)
 		save_keys(s);
 	update_alarm(s);
 	auth_resume_all(&s->waiting);
-}
-
-static void advance_refresh(struct http_pool_user *u)
-{
-	struct resource_server *s = CONTAINER_OF(u, struct resource_server, http);
-	struct http_client_request request = {
-	    .method = "GET",
-	    .headers = "Accept: application/json, application/jwk-set+json\n"
-	               "User-Agent: erlmcp/" ERLMCP_VERSION "\n",
-	    .ca_file = s->settings->ca_file[0] == '\0' ? NULL : s->settings->ca_file};
-
-	if (s->response.complete)
-		process_response(s);
-	request.url =
-	    key_refresh_poll(&s->refresh, frontend_now_us(s->frontend), &request.timeout_ms);
-	if (request.url == NULL)
-		return;
-	request.id = ++s->request_id;
-	s->response.failure[0] = '\0';
-	buf_init(&s->response.body, KEY_REFRESH_BODY_MAX);
-	http_pool_send(u, &request);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
@@ -227,27 +159,21 @@ enum status resource_server_new(const struct resource_server_settings *settings,
 enum status resource_server_open(struct resource_server *server, struct frontend *f,
                                  struct uv_loop_s *loop)
 {
-	static const struct http_pool_user_ops ops = {.on_headers = on_headers,
-	                                              .on_body = on_body,
-	                                              .on_complete = on_complete,
-	                                              .on_process = advance_refresh};
-
 	if (server == NULL)
 		return ST_OK;
-	if (http_pool_open(loop, &server->pool) != ST_OK)
-		return ST_NOMEM;
 	server->frontend = f;
-	server->request_id = http_pool_attach(server->pool, &server->http, &ops);
-	return ST_OK;
+	server->http = (struct key_fetch){
+	    .refresh = &server->refresh, .frontend = f, .on_finished = on_refreshed};
+	return http_pool_open(loop, &server->http.pool);
 }
 
 void resource_server_tick(struct resource_server *server)
 {
 	int error;
 
-	if (server == NULL || server->pool == NULL)
+	if (server == NULL || server->http.pool == NULL)
 		return;
-	advance_refresh(&server->http);
+	key_fetch_tick(&server->http);
 	error = atomic_exchange(&server->save_errno, 0);
 	if (error == 0)
 		return;
@@ -260,11 +186,11 @@ void resource_server_tick(struct resource_server *server)
 
 void resource_server_close(struct resource_server *server)
 {
-	if (server == NULL || server->pool == NULL)
+	if (server == NULL || server->http.pool == NULL)
 		return;
-	http_pool_detach(&server->http);
-	http_pool_close(server->pool);
-	server->pool = NULL;
+	http_fetch_close(&server->http.fetch);
+	http_pool_close(server->http.pool);
+	server->http.pool = NULL;
 }
 
 void resource_server_free(struct resource_server *server)
@@ -274,7 +200,6 @@ void resource_server_free(struct resource_server *server)
 	async_writer_free(server->writer);
 	token_cache_free(server->tokens);
 	key_refresh_close(&server->refresh);
-	buf_close(&server->response.body);
 	free(server->keys_path);
 	free(server);
 }
@@ -317,7 +242,7 @@ static enum auth_result await_key(struct resource_server *s, struct authenticati
 
 	if (a->keys_wanted_us == 0)
 		a->keys_wanted_us = frontend_now_us(s->frontend);
-	if (s->refresh.checked_us >= a->keys_wanted_us) {
+	if (key_refresh_has_answered(&s->refresh, a->keys_wanted_us)) {
 		if (s->refresh.failures == 0)
 			return AUTH_BAD_TOKEN;
 		a->reason =

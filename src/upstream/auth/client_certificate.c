@@ -68,6 +68,8 @@ bool client_certificate_load(const char *cert_file, const char *key_file, char *
 		buf_u8(&text, '\n');
 		key_failed = regular_file_read(key_file, &text, &cause) != ST_OK;
 	}
+	if (buf_status(&text) == ST_LIMIT)
+		cause = "the certificate and its key exceed 256 KiB";
 	if (cause == NULL)
 		cause = buf_text(&text) == NULL ? status_text(buf_status(&text))
 		                                : replace_pem(pem, buf_text(&text));

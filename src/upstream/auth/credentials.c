@@ -14,6 +14,7 @@
 #include "lib/os/text_file.h"
 #include "mcp/headers.h"
 #include "upstream/auth/client_certificate.h"
+#include "upstream/auth/token_response.h"
 
 struct credentials {
 	unsigned refcount;
@@ -30,7 +31,7 @@ struct credentials {
 	struct timespec mtime;
 	ino_t inode;
 
-	int64_t requested_ms; /* start of the last token request */
+	int64_t next_request_ms; /* the earliest start of the next token request */
 	enum { TOKEN_IDLE, TOKEN_REQUESTED, TOKEN_ANSWERED } state;
 	struct oauth_request request;
 	struct http_fetch fetch;
@@ -99,6 +100,8 @@ static void poll_token_file(struct credentials *credentials, int64_t now_ms)
 		credentials->was_polled = true;
 	else if (credentials->token.len > 0)
 		return;
+	if (buf_status(&text) == ST_LIMIT)
+		cause = "the token exceeds 64 KiB";
 	if (cause != NULL)
 		(void)snprintf(credentials->error, sizeof credentials->error, "%s: %s", path,
 		               cause);
@@ -172,7 +175,7 @@ static void request_token(struct credentials *credentials, struct http_pool *poo
 	                                            .timeout_ms = CREDENTIALS_TIMEOUT_MS,
 	                                            .client_pem = credentials->client_pem};
 
-	credentials->requested_ms = now_ms;
+	credentials->next_request_ms = now_ms + CREDENTIALS_RETRY_MS;
 	credentials->error[0] = '\0';
 	if (is_encoded && http_fetch_start(&credentials->fetch, pool, &request, OAUTH_DOCUMENT_MAX,
 	                                   on_token_response) == ST_OK) {
@@ -206,9 +209,7 @@ static void read_token_response(struct credentials *credentials, struct http_poo
 	const struct http_fetch *fetch = &credentials->fetch;
 	const bool is_outage = fetch->failure[0] != '\0' || fetch->code == 429 || fetch->code > 501;
 	const struct oauth_response response =
-	    fetch->failure[0] != '\0'
-	        ? oauth_response_missing(fetch->failure, fetch->sent)
-	        : oauth_response_read(&credentials->request, fetch->code, buf_view(&fetch->body));
+	    oauth_response_of_fetch(&credentials->request, fetch);
 
 	if (response.outcome == OAUTH_ISSUED) {
 		accept_token(credentials, &response, now_ms);
@@ -216,11 +217,14 @@ static void read_token_response(struct credentials *credentials, struct http_poo
 		credentials_cancel_request(credentials);
 		return;
 	}
-	if (!credentials->request.is_retry ||
+	if (now_ms + response.wait_ms > credentials->next_request_ms)
+		credentials->next_request_ms = now_ms + response.wait_ms;
+	if (!credentials->request.is_retry || response.wait_ms > 0 ||
 	    fnmatch("@(invalid_@(scope|target|resource)|access_denied)", response.error.code,
 	            FNM_EXTMATCH) == 0)
 		credentials->rejection = response.error;
-	if (!is_outage && oauth_request_next_method(&credentials->request)) {
+	if (!is_outage && response.wait_ms == 0 &&
+	    oauth_request_next_method(&credentials->request)) {
 		request_token(credentials, pool, now_ms);
 		return;
 	}
@@ -238,7 +242,7 @@ static void poll_oauth_token(struct credentials *credentials, struct http_pool *
 		read_token_response(credentials, pool, now_ms);
 	} else if (credentials->state == TOKEN_IDLE &&
 	           (credentials->token.len == 0 || now_ms >= credentials->renew_ms) &&
-	           now_ms - credentials->requested_ms >= CREDENTIALS_RETRY_MS) {
+	           now_ms >= credentials->next_request_ms) {
 		request_token(credentials, pool, now_ms);
 	}
 	if (now_ms >= credentials->expires_ms)
@@ -313,7 +317,6 @@ struct credentials *credentials_new(void)
 	struct credentials *credentials = xcalloc(1, sizeof *credentials);
 
 	credentials->refcount = 1;
-	credentials->requested_ms = -CREDENTIALS_RETRY_MS;
 	credentials->certificate_polled_ms = -CREDENTIALS_POLL_MS;
 	buf_init(&credentials->token, CREDENTIALS_TOKEN_MAX);
 	return credentials;

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "auth/upstream_oauth/challenge.h"
 #include "mcp/capabilities.h"
 #include "mcp/catalog.h"
 #include "upstream/catalog/catalog.h"
@@ -12,10 +13,7 @@
 #include "upstream/instance/state.h"
 #include "upstream/provider/result.h"
 
-enum {
-	CHALLENGE_MAX = 2048, /* bytes */
-	RELIST_MS = 24 * 3600 * 1000,
-};
+enum { RELIST_MS = 24 * 3600 * 1000 };
 
 static json_t *known_challenge(const struct upstream *up)
 {
@@ -108,10 +106,15 @@ void login_on_challenge(struct instance *inst, unsigned http_status, const char 
 
 	inst->upstream->was_unauthorized = http_status == 401;
 	json_decref(inst->challenge);
-	inst->challenge =
-	    is_relevant && may_ask_for_login(inst->upstream) && strlen(challenge) < CHALLENGE_MAX
-	        ? json_string(challenge)
-	        : NULL;
+	inst->challenge = NULL;
+	if (!is_relevant || !may_ask_for_login(inst->upstream))
+		return;
+	if (strlen(challenge) < CHALLENGE_SIZE)
+		inst->challenge = json_string(challenge);
+	else
+		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING,
+		             "its WWW-Authenticate header has %zu bytes; the limit is %d",
+		             strlen(challenge), CHALLENGE_SIZE - 1);
 }
 
 bool login_explains_failure(struct instance *inst, const char *reason)

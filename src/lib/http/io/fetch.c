@@ -50,10 +50,14 @@ static void on_complete(struct http_pool_user *user, uint64_t request_id, const 
 static void on_body(struct http_pool_user *user, uint64_t request_id, const void *bytes, size_t len)
 {
 	struct http_fetch *fetch = CONTAINER_OF(user, struct http_fetch, user);
+	char failure[HTTP_FETCH_FAILURE_SIZE];
 
 	buf_bytes(&fetch->body, bytes, len);
-	if (buf_status(&fetch->body) != ST_OK)
-		on_complete(user, request_id, "the response is too large", true);
+	if (buf_status(&fetch->body) == ST_OK)
+		return;
+	(void)snprintf(failure, sizeof failure, "the response is too large; the limit is %zu bytes",
+	               fetch->body.max);
+	on_complete(user, request_id, failure, true);
 }
 
 static void detach(struct http_fetch *fetch)

@@ -1,5 +1,6 @@
 /* The token and revocation endpoints (doc/internals/sign-in.md). This file adds I/O to
  * auth/authorization_server/exchange.h, and gateway/auth accepts the access tokens. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,16 +60,21 @@ static struct logins *logins_state(void)
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
-/* Takes ownership of body, which is NULL if memory has run out. */
-static void send_json(struct frontend *f, uint64_t connection, unsigned status, json_t *body)
+/* Takes ownership of body, which is NULL if memory has run out. A 503 asks the client to wait for
+ * wait_ms, and at least a second. */
+static void send_json(struct frontend *f, uint64_t connection, unsigned status, json_t *body,
+                      int64_t wait_ms)
 {
+	char seconds[sizeof "-9223372036854775808"];
 	char *text = json_dumps(body, JSON_COMPACT);
 	const struct http_field fields[] = {{"Access-Control-Allow-Origin", "*"},
 	                                    {"Access-Control-Allow-Headers", "*"},
 	                                    {"Pragma", "no-cache"},
-	                                    {status == 503 ? "Retry-After" : NULL, "1"},
+	                                    {status == 503 ? "Retry-After" : NULL, seconds},
 	                                    {NULL, NULL}};
 
+	(void)snprintf(seconds, sizeof seconds, "%" PRId64,
+	               wait_ms > 0 ? (wait_ms + 999) / 1000 : 1);
 	frontend_respond(f, connection,
 	                 &(struct http_response){.code = text != NULL ? status : 503,
 	                                         .content_type = "application/json",
@@ -118,7 +124,8 @@ static void report_outcome(struct token_call *call, struct token_error error)
 	call->connected = false;
 	frontend_detach(&call->client);
 	send_json(f, call->client.connection, token_response_status(error, revoke),
-	          token_response_body(error, revoke, &call->exchange, frontend_agreed_wall_ms(f)));
+	          token_response_body(error, revoke, &call->exchange, frontend_agreed_wall_ms(f)),
+	          sign_in_recheck_wait_ms(f, call->exchange.user));
 }
 
 static void free_call(struct token_call *call)
@@ -338,17 +345,17 @@ static void serve_endpoint(struct frontend *f, uint64_t connection,
 	struct token_call *call = NULL;
 
 	if (logins->frontend == NULL) {
-		send_json(f, connection, 404, token_response_body(off, false, NULL, 0));
+		send_json(f, connection, 404, token_response_body(off, false, NULL, 0), 0);
 		return;
 	}
 	if (request->head.method == HTTP_METHOD_OPTIONS) {
-		send_json(f, connection, 200, json_object());
+		send_json(f, connection, 200, json_object(), 0);
 		return;
 	}
 	if (!frontend_is_loading(f) && frontend_clocks_agree(f))
 		call = new_call(f);
 	if (call == NULL) {
-		send_json(f, connection, 503, token_response_body(busy, false, NULL, 0));
+		send_json(f, connection, 503, token_response_body(busy, false, NULL, 0), 0);
 		return;
 	}
 	call->client.on_disconnect = on_disconnect;

@@ -30,6 +30,7 @@ static struct {
 	struct idp_call probe;
 	int64_t probe_due_us; /* INT64_MAX while one is running */
 	int64_t probed_us;
+	int64_t resume_us;           /* until when the provider has asked the probe to wait */
 	struct queue probe_requests; /* struct frontend_request, waiting for a probe */
 	unsigned failed_probes;
 	unsigned failed_rechecks;
@@ -163,6 +164,7 @@ static void on_probed(struct idp_call *call, enum sign_in_step outcome)
 	monitor.failed_probes = outcome == OIDC_VERIFIED ? 0 : monitor.failed_probes + 1;
 	monitor.probed_us = frontend_now_us(monitor.frontend);
 	monitor.probe_due_us = monitor.probed_us + probe_delay_us();
+	monitor.resume_us = monitor.probed_us + call->wait_ms * 1000;
 	if (queue_empty(&monitor.probe_requests))
 		return;
 	buf_printf(&reply, "%s", problem);
@@ -190,9 +192,10 @@ void idp_monitor_on_probe_request(struct frontend_request *request)
 void idp_monitor_tick(void)
 {
 	const int64_t now_us = frontend_now_us(monitor.frontend);
+	const bool is_due = now_us >= monitor.probe_due_us && now_us >= monitor.resume_us;
 
 	if (sign_in_has_provider() && monitor.probe_due_us != INT64_MAX &&
-	    (!queue_empty(&monitor.probe_requests) || now_us >= monitor.probe_due_us)) {
+	    (!queue_empty(&monitor.probe_requests) || is_due)) {
 		idp_call_close(&monitor.probe);
 		sign_in_exchange_init_probe(&monitor.probe.exchange, idp_provider());
 		if (idp_call_start(&monitor.probe, IDP_PROBE, PROBE_TIMEOUT_MS, on_probed))

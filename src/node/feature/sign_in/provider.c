@@ -4,6 +4,7 @@
 
 #include "auth/identity/allow_list.h"
 #include "gateway/access/access.h"
+#include "gateway/auth/key_fetch.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "node/feature/sign_in/config.h"
@@ -19,7 +20,7 @@ static struct {
 	struct http_pool *pool; /* NULL without a provider, and once the thread is stopping */
 	struct oidc_provider provider;
 	const json_t *allow; /* oidc_allow */
-	struct http_fetch discovery_fetch;
+	struct key_fetch keys;
 	bool failing; /* a failure of the discovery has been logged */
 	struct queue calls;
 	unsigned n_calls[IDP_PURPOSES];
@@ -127,8 +128,10 @@ static void on_call_response(struct http_fetch *fetch)
 
 	idp.provider.allow = idp_allow_list(gateway_of(idp.frontend));
 	idp.provider.has_rules = access_has_rules(gateway_of(idp.frontend));
-	sign_in_exchange_on_response(&call->exchange, fetch->failure, fetch->code,
-	                             buf_view(&fetch->body));
+	call->wait_ms = oauth_wait_ms(fetch->code, fetch->retry_after_ms);
+	if (!sign_in_exchange_follow_redirect(&call->exchange, fetch->code, fetch->location))
+		sign_in_exchange_on_response(&call->exchange, fetch->failure, fetch->code,
+		                             buf_view(&fetch->body));
 	advance_call(call);
 }
 
@@ -139,6 +142,7 @@ bool idp_call_start(struct idp_call *call, enum idp_purpose purpose, int64_t tim
 		return false;
 	call->on_done = on_done;
 	call->purpose = purpose;
+	call->wait_ms = 0;
 	call->deadline_us = frontend_now_us(idp.frontend) + timeout_ms * 1000;
 	idp.n_calls[purpose]++;
 	queue_init(&call->link);
@@ -181,35 +185,18 @@ static void log_discovery(const struct key_refresh *discovery)
 	             idp.failing ? discovery->error : "");
 }
 
-static void on_discovery_response(struct http_fetch *fetch)
+static void on_discovered(struct key_fetch *keys)
 {
-	struct key_refresh *discovery = &idp.provider.discovery;
-
-	key_refresh_on_response(
-	    discovery, &(struct key_response){fetch->failure[0] == '\0' ? NULL : fetch->failure,
-	                                      fetch->code, "", buf_view(&fetch->body)});
-	http_fetch_close(fetch);
-	log_discovery(discovery);
-	idp_tick();
+	log_discovery(keys->refresh);
+	advance_calls();
 }
 
 void idp_tick(void)
 {
-	struct key_refresh *discovery = &idp.provider.discovery;
-	struct http_client_request request = {.method = "GET",
-	                                      .headers = "Accept: application/json\n"};
-
 	if (idp.pool == NULL)
 		return;
 	advance_calls();
-	request.ca_file = ca_file();
-	request.url =
-	    key_refresh_poll(discovery, frontend_now_us(idp.frontend), &request.timeout_ms);
-	if (request.url != NULL &&
-	    http_fetch_start(&idp.discovery_fetch, idp.pool, &request, KEY_REFRESH_BODY_MAX,
-	                     on_discovery_response) != ST_OK)
-		key_refresh_on_response(discovery,
-		                        &(struct key_response){.failure = status_text(ST_NOMEM)});
+	key_fetch_tick(&idp.keys);
 }
 
 enum status idp_open(struct frontend *f, struct uv_loop_s *loop, const json_t *options,
@@ -222,6 +209,10 @@ enum status idp_open(struct frontend *f, struct uv_loop_s *loop, const json_t *o
 	idp.frontend = f;
 	queue_init(&idp.calls);
 	oidc_provider_init(&idp.provider, sign_in_settings(), options, sign_in_base_url());
+	idp.keys = (struct key_fetch){.refresh = &idp.provider.discovery,
+	                              .frontend = f,
+	                              .pool = idp.pool,
+	                              .on_finished = on_discovered};
 	idp.allow = allow;
 	idp_tick();
 	return ST_OK;
@@ -233,7 +224,7 @@ void idp_close(void)
 		return;
 	while (!queue_empty(&idp.calls))
 		stop_call(CONTAINER_OF(queue_front(&idp.calls), struct idp_call, link));
-	http_fetch_close(&idp.discovery_fetch);
+	http_fetch_close(&idp.keys.fetch);
 	http_pool_close(idp.pool);
 	idp.pool = NULL;
 	key_refresh_close(&idp.provider.discovery);

@@ -17,6 +17,7 @@ enum idp_purpose { IDP_SIGN_IN, IDP_RECHECK, IDP_PROBE, IDP_PURPOSES };
 struct idp_call {
 	struct sign_in_exchange exchange;
 	enum idp_purpose purpose; /* set by idp_call_start() */
+	int64_t wait_ms;          /* for which the latest response has asked to wait, or 0 */
 	/* Private. */
 	void (*on_done)(struct idp_call *call, enum sign_in_step outcome);
 	int64_t deadline_us;

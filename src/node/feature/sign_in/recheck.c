@@ -21,6 +21,34 @@ struct sign_in_recheck {
 	void *arg;
 };
 
+/* Maps a user to the monotonic time until which the provider has asked to wait. A rate limit may be
+ * that of one user, so it holds back no other. */
+static json_t *pauses;
+
+static void pause_rechecks(struct frontend *f, const char *user, int64_t wait_ms)
+{
+	const int64_t now_ms = frontend_now_us(f) / 1000;
+	const char *name;
+	json_t *until_ms;
+	void *next;
+
+	if (pauses == NULL)
+		pauses = json_object();
+	json_object_foreach_safe(pauses, next, name, until_ms)
+	{
+		if (json_integer_value(until_ms) <= now_ms)
+			(void)json_object_del(pauses, name);
+	}
+	(void)json_object_set_new(pauses, user, json_integer(now_ms + wait_ms));
+}
+
+int64_t sign_in_recheck_wait_ms(struct frontend *f, const char *user)
+{
+	const int64_t wait_ms = json_get_int(pauses, user) - frontend_now_us(f) / 1000;
+
+	return wait_ms > 0 ? wait_ms : 0;
+}
+
 static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 {
 	struct sign_in_recheck *recheck = CONTAINER_OF(call, struct sign_in_recheck, call);
@@ -34,6 +62,8 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 	    outcome == OIDC_REJECTED && strcmp(call->exchange.error.code, "invalid_request") == 0};
 
 	idp_monitor_record(call, outcome);
+	if (outcome == OIDC_UNAVAILABLE && call->wait_ms > 0)
+		pause_rechecks(recheck->frontend, identity.user, call->wait_ms);
 	if (outcome == OIDC_REFUSED) {
 		result.st = ST_REFUSED;
 	} else if (outcome != OIDC_VERIFIED) {
@@ -68,7 +98,9 @@ struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct c
                                               const char *refresh_token, recheck_cb on_done,
                                               void *arg)
 {
-	struct sign_in_recheck *recheck = sign_in_has_provider() ? xmalloc(sizeof *recheck) : NULL;
+	const bool may_ask =
+	    sign_in_has_provider() && sign_in_recheck_wait_ms(f, caller->identity.user) == 0;
+	struct sign_in_recheck *recheck = may_ask ? xmalloc(sizeof *recheck) : NULL;
 	const char *email =
 	    json_get_str(auth_find_provider_user(gateway_of(f), caller->identity.user), "email");
 	struct sign_in_user user = {.groups = caller->identity.groups};

@@ -32,9 +32,12 @@ typedef void (*recheck_cb)(void *arg, const struct recheck_result *result);
  * Otherwise return ST_INVALID, or ST_AGAIN while oidc_issuer may just be mistyped. */
 CHECKED enum status sign_in_check_issuer(struct frontend *f, const char *user);
 
+/* Return for how much longer the provider has asked this node not to recheck a user, or 0. */
+int64_t sign_in_recheck_wait_ms(struct frontend *f, const char *user);
+
 /* Start a recheck of caller, which is copied like refresh_token. on_done is called once, later,
  * unless the HTTP thread stops first; the recheck is freed afterward. Returns NULL, without calling
- * it, if there is no provider or too many requests to it are in progress. */
+ * it, if there is no provider, it has asked to wait, or too many requests are in progress. */
 struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct caller *caller,
                                               const char *refresh_token, recheck_cb on_done,
                                               void *arg);

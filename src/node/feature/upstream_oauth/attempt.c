@@ -28,6 +28,7 @@
 #include "node/feature/upstream_oauth/clients.h"
 #include "node/feature/upstream_oauth/grants.h"
 #include "node/feature/upstream_oauth/link.h"
+#include "upstream/auth/token_response.h"
 #include "upstream/catalog.h"
 #include "upstream/login.h"
 
@@ -359,7 +360,8 @@ static void redirect_to_server(struct attempt *attempt, const struct browser_ses
 		        {COOKIE_NAME, buf_text(&sealed), AUTHORIZATION_LIFETIME_S}, {0}});
 		attempt_free(attempt);
 	} else if (st == ST_OK || st == ST_LIMIT) {
-		attempt_fail(attempt, 502, "its URLs and client ID are too long for a cookie");
+		attempt_fail(attempt, 502,
+		             "its URLs and client credentials exceed the 4000 bytes of a cookie");
 	} else {
 		attempt_fail(attempt, 503, "the request cannot be encrypted");
 	}
@@ -422,7 +424,7 @@ static void choose_client(struct attempt *attempt)
 	if (attempt->abandoned != NULL && !count_failure(attempt, 1, USER_FAILURES_MAX / 2))
 		attempt->client.abandoned_id = NULL;
 	if (attempt->client.scope == NULL)
-		attempt_fail(attempt, 502, "it asks for too many scopes");
+		attempt_fail(attempt, 502, "the scopes that it asks for exceed 16 KiB");
 	else if (client_id != NULL)
 		redirect_to_server(
 		    attempt, session,
@@ -437,6 +439,8 @@ static void choose_client(struct attempt *attempt)
 /* problem is a buffer of OAUTH_PROBLEM_SIZE bytes, which is empty after a success. */
 static void finish_discovery(struct attempt *attempt, unsigned code, char *problem)
 {
+	const int64_t wait_ms = oauth_wait_ms(attempt->fetch.code, attempt->fetch.retry_after_ms);
+	const int64_t retry_ms = wait_ms > CHECK_RETRY_MS ? wait_ms : CHECK_RETRY_MS;
 	struct upstream_login login;
 
 	if (!find_login(attempt, &login) || login.options != attempt->discovery.options) {
@@ -448,7 +452,7 @@ static void finish_discovery(struct attempt *attempt, unsigned code, char *probl
 		upstream_login_log(&login, "", problem);
 	(void)snprintf(login.health->discovery_problem, OAUTH_PROBLEM_SIZE, "%s", problem);
 	login.health->next_discovery_ms = frontend_now_us(attempt->attempts->frontend) / 1000 +
-	                                  (problem[0] != '\0' ? CHECK_RETRY_MS : CHECK_INTERVAL_MS);
+	                                  (problem[0] != '\0' ? retry_ms : CHECK_INTERVAL_MS);
 	if (problem[0] != '\0')
 		attempt_fail(attempt, code, problem);
 	else if (attempt->user[0] != '\0')
@@ -496,8 +500,7 @@ static void on_metadata(struct http_fetch *fetch)
 		finish_discovery(attempt, 503, problem);
 		return;
 	}
-	if (fetch->code / 100 != 3 ||
-	    !discovery_follow_redirect(&attempt->discovery, fetch->location))
+	if (!discovery_follow_redirect(&attempt->discovery, fetch->code, fetch->location))
 		discovery_on_response(&attempt->discovery, fetch->code, buf_view(&fetch->body));
 	continue_discovery(attempt);
 }
@@ -588,7 +591,7 @@ static void on_stored(void *arg, enum status st)
 	if (st == ST_OK || st == ST_CLOSED)
 		attempt_free(attempt);
 	else if (st == ST_MALFORMED)
-		attempt_fail(attempt, 502, "its authorization server issued an oversized token");
+		attempt_fail(attempt, 502, OAUTH_TOKEN_TOO_LONG);
 	else if (st == ST_LIMIT)
 		attempt_fail(attempt, 503, table_describe_full(&grants_table, version, limit));
 	else
@@ -609,10 +612,7 @@ static void on_token(struct http_fetch *fetch)
 {
 	struct attempt *attempt = CONTAINER_OF(fetch, struct attempt, fetch);
 	const struct grant_name name = {attempt->user, attempt->upstream, attempt->url};
-	struct oauth_response response =
-	    fetch->failure[0] != '\0'
-	        ? oauth_response_missing(fetch->failure, fetch->sent)
-	        : oauth_response_read(&attempt->request, fetch->code, buf_view(&fetch->body));
+	struct oauth_response response = oauth_response_of_fetch(&attempt->request, fetch);
 	const unsigned code = fetch->failure[0] != '\0' || fetch->code >= 500 ? 503 : 502;
 	struct upstream_login login;
 

@@ -12,6 +12,7 @@
 #include "node/feature/list.h"
 #include "node/feature/secrets/key_file.h"
 #include "replication/table/list.h"
+#include "upstream/auth/token_response.h"
 #include "upstream/login.h"
 
 #define BINDING(upstream) KEYRING_BINDING("registration", upstream)
@@ -19,8 +20,8 @@
 enum {
 	CHECK_INTERVAL_MS = 10 * 60 * 1000,
 	REPLACE_AFTER_MS =
-	    3600 * 1000, /* the least age of a client that is replaced on suspicion */
-	ROW_MAX = 16 << 10,
+	    3600 * 1000,    /* the least age of a client that is replaced on suspicion */
+	ROW_MAX = 60 << 10, /* fits the most scopes, and any client that fits into a cookie */
 };
 
 /* The issuer is not part of the key in upstream_clients_table, or an upstream could fill the table
@@ -85,10 +86,7 @@ static void post(struct client_lookup *lookup, const char *endpoint, const char 
 static struct oauth_response read_error(struct client_lookup *lookup)
 {
 	const struct http_fetch *fetch = &lookup->fetch;
-	const struct oauth_response response =
-	    fetch->failure[0] != '\0'
-	        ? oauth_response_missing(fetch->failure, fetch->sent)
-	        : oauth_response_read(&lookup->probe, fetch->code, buf_view(&fetch->body));
+	const struct oauth_response response = oauth_response_of_fetch(&lookup->probe, fetch);
 
 	lookup->error = response.error;
 	json_decref(response.tokens);

@@ -80,16 +80,20 @@ static void serve_link(struct frontend *f, uint64_t connection, const struct htt
 	struct upstream_login login;
 	char name[NAME_SIZE];
 	char tag[TAG_SIZE];
+	const enum status scope_st = form_field(query, "scope", scope, sizeof scope);
 
 	/* A field that is invalid is empty. */
 	(void)!form_field(query, "upstream", name, sizeof name);
-	(void)!form_field(query, "scope", scope, sizeof scope);
 	(void)!form_field(query, "for", tag, sizeof tag);
 	request.session = sign_in_require(f, connection, http);
 	if (request.session == NULL || !find_upstream(f, &request, name, &login))
 		return;
-	if (connect_link_matches(
-	        &(struct connect_link){request.session->caller.identity.user, name, scope}, tag))
+	if (scope_st == ST_LIMIT)
+		connect_reject(f, &request, 400,
+		               "the further scopes that it asks for exceed 2 KiB");
+	else if (connect_link_matches(
+	             &(struct connect_link){request.session->caller.identity.user, name, scope},
+	             tag))
 		connect_begin(attempts_of_node(), &request, scope);
 	else
 		reject_foreign_link(f, &request);
@@ -138,7 +142,7 @@ static void serve_document(struct frontend *f, uint64_t connection, const struct
 static void write_link(const char *upstream, const char *user, const char *challenge,
                        struct buf *link)
 {
-	char scope[CONNECT_SCOPE_SIZE];
+	char scope[CHALLENGE_SIZE];
 
 	(void)challenge_parameter(challenge != NULL ? challenge : "", "scope", scope, sizeof scope);
 	connect_link_write(&(struct connect_link){user, upstream, scope}, link);

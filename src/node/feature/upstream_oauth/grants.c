@@ -1,5 +1,6 @@
 #include "node/feature/upstream_oauth/grants.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +22,7 @@
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/upstream_oauth/clients.h"
 #include "node/feature/upstream_oauth/revoker.h"
+#include "upstream/auth/token_response.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/user_credential.h"
 #include "upstream/login.h"
@@ -30,6 +32,7 @@ enum {
 	REFRESH_WAIT_MS =
 	    27000, /* a call outwaits one lost claim and the request that follows it */
 	WAIT_MS = 30000,
+	PAUSE_MAX_MS = 10000,       /* for which a call waits if the provider asks for that */
 	REFRESH_TIMEOUT_MS = 60000, /* a late response may have the only valid refresh token */
 	REVOKE_TIMEOUT_MS = 5000,
 	MESSAGE_SIZE = 768,
@@ -66,6 +69,7 @@ struct refresher {
 	bool has_configured_client;
 	enum oauth_outcome outcome;
 	int64_t used_ms;
+	int64_t resume_ms; /* until when the provider has asked to wait, or 0 */
 	char key[GRANT_KEY_SIZE];
 	char subject[MESSAGE_SIZE / 2]; /* for logs and audit records */
 };
@@ -79,6 +83,8 @@ struct lookup {
 	uint64_t stale;            /* the generation for which it has waited, or 0 */
 	enum status refreshed;     /* the outcome of that wait */
 	int64_t started_ms;
+	int64_t resume_ms; /* that of the refresher for which it has waited */
+	bool is_paused;    /* until then */
 	char key[GRANT_KEY_SIZE];
 };
 
@@ -217,6 +223,7 @@ static void finish_refresh(struct refresher *refresher)
 	QUEUE_EACH (struct lookup, lookup, &state()->lookups, link) {
 		if (lookup->awaited == refresher) {
 			lookup->refreshed = st;
+			lookup->resume_ms = refresher->resume_ms;
 			read_grant(lookup);
 		}
 	}
@@ -280,11 +287,9 @@ static void on_response(struct http_fetch *fetch)
 	struct refresher *refresher = CONTAINER_OF(fetch, struct refresher, fetch);
 	const int64_t wall_ms = frontend_agreed_wall_ms(state()->frontend);
 	struct grant_row row = refresher->machine.row;
-	struct oauth_response response =
-	    fetch->failure[0] != '\0'
-	        ? oauth_response_missing(fetch->failure, fetch->sent)
-	        : oauth_response_read(&refresher->request, fetch->code, buf_view(&fetch->body));
+	struct oauth_response response = oauth_response_of_fetch(&refresher->request, fetch);
 	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
+	enum grant_action action;
 
 	if (oauth_request_retry(&refresher->request, &response) &&
 	    monotonic_ms() <= refresher->machine.send_by_ms &&
@@ -298,7 +303,7 @@ static void on_response(struct http_fetch *fetch)
 	     grant_seal(&refresher->keyring, refresher->key, &row, refresher->grant, &sealed) !=
 	         ST_OK)) {
 		json_decref(response.tokens);
-		response = oauth_response_missing("the new tokens are too long", false);
+		response = oauth_response_missing(OAUTH_TOKEN_TOO_LONG, false);
 	}
 	/* No operator can repair a client that was registered automatically, or has been replaced.
 	 */
@@ -312,8 +317,11 @@ static void on_response(struct http_fetch *fetch)
 	refresher->outcome = response.outcome;
 	report_outcome(refresher, &response.error);
 	http_fetch_close(fetch);
-	perform(refresher, grant_refresh_on_response(&refresher->machine, response.outcome, &row,
-	                                             monotonic_ms()));
+	action =
+	    grant_refresh_on_response(&refresher->machine, response.outcome, &row, monotonic_ms());
+	refresher->resume_ms = response.wait_ms > 0 ? monotonic_ms() + response.wait_ms : 0;
+	grant_refresh_postpone(&refresher->machine, refresher->resume_ms);
+	perform(refresher, action);
 	json_decref(response.tokens);
 }
 
@@ -420,6 +428,7 @@ static bool is_obsolete(const struct refresher *refresher)
 
 	return refresher->machine.state == GRANT_IDLE &&
 	       monotonic_ms() - refresher->used_ms > timing.retry_ms &&
+	       monotonic_ms() >= refresher->resume_ms &&
 	       (!find_row(refresher->key, &row) || row.claim == 0);
 }
 
@@ -453,10 +462,17 @@ static const char *explain_failed_lookup(enum status st)
 
 static void fail_lookup(struct lookup *lookup, enum status st)
 {
+	const int64_t wait_ms = lookup->resume_ms - monotonic_ms();
 	char text[MESSAGE_SIZE];
 
 	if (st == ST_NOT_FOUND)
 		(void)snprintf(text, sizeof text, "connect your account on the account page");
+	else if (st == ST_IO && wait_ms > 0)
+		(void)snprintf(
+		    text, sizeof text,
+		    "cannot obtain your access token: the server's login provider asks to "
+		    "wait. Your account is still connected; retry in %" PRId64 " s",
+		    (wait_ms + 999) / 1000);
 	else
 		(void)snprintf(text, sizeof text,
 		               "cannot obtain your access token: %s. Your account is still "
@@ -494,9 +510,13 @@ static void use_grant(struct lookup *lookup, const struct grant_row *row, const 
 	const bool is_refused = has_failed && lookup->refreshed == ST_REFUSED;
 	const bool is_current =
 	    !is_rejected && wall_ms < (has_failed ? row->expires_ms : row->renew_ms);
+	const bool can_wait = lookup->resume_ms > lookup->started_ms &&
+	                      lookup->resume_ms <= lookup->started_ms + PAUSE_MAX_MS;
 
 	if (!is_refused && (is_renewed || is_current))
 		complete_lookup(lookup, ST_OK, token);
+	else if (has_failed && can_wait)
+		lookup->is_paused = true;
 	else if (has_failed)
 		fail_lookup(lookup, is_refused ? ST_NOT_FOUND : lookup->refreshed);
 	else if (!grant_is_refreshable(grant))
@@ -578,7 +598,13 @@ static void on_changed(struct replica_request *write, const struct ipc_reply *re
 	const bool was_deleted = change->is_delete && st == ST_OK;
 	const bool user_was_blocked = !change->is_delete && st == ST_REFUSED;
 
-	if (was_deleted || user_was_blocked)
+	if (was_deleted && revoker_could_end_logins(change->key, stored.value))
+		frontend_log(
+		    state()->frontend, LOG_NOTICE,
+		    "the deleted connection of %s is not revoked at its provider, because "
+		    "sign-in uses the same application and the user's logins could end too",
+		    change->subject);
+	else if (was_deleted || user_was_blocked)
 		revoker_add(change->key, stored.value);
 	if (st != ST_NOT_FOUND)
 		audit(change->is_delete ? "disconnect_account" : "connect_account", "http",
@@ -811,6 +837,11 @@ static void tick_grants(void *arg)
 		if (lookup->awaited != NULL &&
 		    monotonic_ms() - lookup->started_ms >= REFRESH_WAIT_MS) {
 			lookup->refreshed = ST_IO; /* the old token may still be valid */
+			read_grant(lookup);
+		} else if (lookup->is_paused && monotonic_ms() >= lookup->resume_ms) {
+			lookup->is_paused = false;
+			lookup->stale = 0;
+			lookup->resume_ms = 0;
 			read_grant(lookup);
 		}
 	}

@@ -16,7 +16,7 @@
 #define CONNECT_CALLBACK_PATH "/connect/callback/"
 #define CONNECT_CLIENT_PATH   "/connect/client/"
 
-enum { CONNECT_SCOPE_SIZE = 512 }; /* of the further scopes in a link, including the NUL */
+enum { CONNECT_SCOPE_SIZE = 2048 }; /* of the further scopes in a link, including the NUL */
 
 /* What a link is for. The strings are borrowed. */
 struct connect_link {

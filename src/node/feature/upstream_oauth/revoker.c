@@ -7,6 +7,10 @@
 #include "auth/identity/tables.h"
 #include "auth/upstream_oauth/revocation.h"
 #include "lib/base/alloc.h"
+#include "lib/base/json_text.h"
+#include "node/feature/secrets/key_file.h"
+#include "node/feature/sign_in/config.h"
+#include "upstream/auth/token_response.h"
 #include "upstream/core/ops.h"
 
 enum { FIRST_DELAY_US = 6000000, LAST_DELAY_US = 600000000, ATTEMPTS_MAX = 16 };
@@ -20,6 +24,9 @@ struct revocation {
 	bool is_running;
 	int64_t due_us;
 	int64_t delay_us;
+	int64_t resume_us; /* until when the provider has asked to wait */
+	/* While another grant holds it back, the sum of the revisions of the user's grants. */
+	uint64_t held_at;
 	char key[REVOCATION_KEY_SIZE];
 	char grant_key[GRANT_KEY_SIZE];
 };
@@ -71,16 +78,14 @@ static void conclude(struct revocation *revocation, const char *failure, bool re
 static void on_response(struct http_fetch *fetch)
 {
 	struct revocation *revocation = CONTAINER_OF(fetch, struct revocation, fetch);
-	const struct oauth_response response =
-	    fetch->failure[0] != '\0'
-	        ? oauth_response_missing(fetch->failure, fetch->sent)
-	        : oauth_response_read(&revocation->request, fetch->code, buf_view(&fetch->body));
+	const struct oauth_response response = oauth_response_of_fetch(&revocation->request, fetch);
 	const bool is_gone =
 	    fetch->code / 100 == 2 || response.outcome == OAUTH_REFUSED ||
 	    (fetch->code == 400 && strcmp(response.error.code, "invalid_token") == 0);
 	const struct table_row *row = table_mirror_find(&revoker.mirror, revocation->key, 0);
 
 	json_decref(response.tokens);
+	revocation->resume_us = frontend_now_us(revoker.frontend) + response.wait_ms * 1000;
 	if (response.outcome == OAUTH_BAD_CLIENT && row != NULL &&
 	    oauth_request_next_method(&revocation->request) &&
 	    revoker.send(revocation->grant_key, row->value, &revocation->request, fetch,
@@ -111,8 +116,75 @@ static void on_claimed(struct replica_request *write, const struct ipc_reply *re
 		         true);
 }
 
-/* Some providers revoke all of a user's tokens together, so a row waits while its user is connected
- * to the upstream again. */
+/* Return the decrypted grant with this key and value, or NULL. *ret points into it and value. */
+static json_t *find_application(const char *key, struct bytes_view value,
+                                struct oauth_application *ret)
+{
+	struct grant_row row = {.issuer = NULL};
+	json_t *grant =
+	    grant_row_decode(value, &row) ? grant_unseal(secrets_keyring(), key, &row) : NULL;
+
+	*ret = (struct oauth_application){row.issuer, json_opt_str(grant, "client_id")};
+	return grant;
+}
+
+static bool could_end_grant(const char *key, struct bytes_view value, const struct table_row *other)
+{
+	struct oauth_application revoked;
+	struct oauth_application kept;
+	char other_key[GRANT_KEY_SIZE];
+	json_auto_t *grant = find_application(key, value, &revoked);
+	json_auto_t *other_grant = NULL;
+
+	(void)snprintf(other_key, sizeof other_key, "%.*s", (int)other->key.len,
+	               (const char *)other->key.at);
+	other_grant = find_application(other_key, other->value, &kept);
+	return grant != NULL && revocation_may_spread(revoked, kept);
+}
+
+bool revoker_could_end_logins(const char *key, struct bytes_view value)
+{
+	struct oauth_application revoked;
+	json_auto_t *grant = find_application(key, value, &revoked);
+
+	return grant != NULL && sign_in_has_provider() &&
+	       revocation_may_spread(revoked,
+	                             (struct oauth_application){sign_in_settings()->issuer,
+	                                                        sign_in_settings()->client_id});
+}
+
+/* A row waits while its user has a connection that the revocation could end too. The grants are
+ * decrypted again only after one of them has changed. */
+static bool is_held_back(struct revocation *revocation, struct bytes_view value)
+{
+	const struct table_row *rows = revoker.grants->rows;
+	char user_prefix[GRANT_DIGEST_SIZE + 1] = "";
+	uint64_t revisions = 0;
+	size_t first;
+	size_t n;
+
+	if (table_mirror_find(revoker.grants, revocation->grant_key, 0) != NULL)
+		return true;
+	memcpy(user_prefix, revocation->grant_key, GRANT_DIGEST_SIZE);
+	n = table_mirror_range(revoker.grants, user_prefix, &first);
+	for (size_t i = first; i < first + n; i++)
+		revisions += rows[i].revision;
+	if (n > 0 && revisions == revocation->held_at)
+		return true;
+	for (size_t i = first; i < first + n; i++) {
+		if (!could_end_grant(revocation->grant_key, value, &rows[i]))
+			continue;
+		if (revocation->held_at == 0)
+			frontend_log(revoker.frontend, LOG_NOTICE,
+			             "the revocation of a deleted connection to %s waits until its "
+			             "user's other connections to the same application are deleted",
+			             revocation->grant_key + GRANT_DIGEST_SIZE);
+		revocation->held_at = revisions;
+		return true;
+	}
+	return false;
+}
+
 void revoker_tick(void)
 {
 	struct frontend *f = revoker.frontend;
@@ -120,11 +192,12 @@ void revoker_tick(void)
 	QUEUE_EACH (struct revocation, revocation, &revoker.pending, link) {
 		const struct table_row *row = NULL;
 
-		if (!revocation->is_running && revocation->due_us <= frontend_now_us(f))
+		if (!revocation->is_running && revocation->due_us <= frontend_now_us(f) &&
+		    revocation->resume_us <= frontend_now_us(f))
 			row = table_mirror_find(&revoker.mirror, revocation->key,
 			                        frontend_agreed_wall_ms(f));
 		if (row == NULL || revoker.n_running == ATTEMPTS_MAX || !frontend_is_serving(f) ||
-		    table_mirror_find(revoker.grants, revocation->grant_key, 0) != NULL)
+		    is_held_back(revocation, row->value))
 			continue;
 		revoker.n_running++;
 		revocation->is_running = true;

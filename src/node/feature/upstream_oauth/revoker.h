@@ -20,6 +20,9 @@ typedef enum status (*revoker_send_fn)(const char *key, struct bytes_view value,
 void revoker_open(struct frontend *f, const struct table_mirror *grants, revoker_send_fn send);
 /* Queue the grant that had this key and value, without waiting for the write. */
 void revoker_add(const char *key, struct bytes_view value);
+/* Return whether revoking such a grant could end its user's logins, because sign-in uses the same
+ * application. */
+bool revoker_could_end_logins(const char *key, struct bytes_view value);
 /* Start the attempts that are due. */
 void revoker_tick(void);
 /* Cancel the attempts, before the pool of their fetches is closed. */

@@ -528,7 +528,8 @@ static void respond(struct key_refresh *r, int64_t now_us, const char *url, unsi
 
 	assert_string_equal(key_refresh_poll(r, now_us, &timeout_ms), url);
 	assert_null(key_refresh_poll(r, now_us, &timeout_ms));
-	key_refresh_on_response(r, &(struct key_response){NULL, code, body, view(body)});
+	key_refresh_on_response(
+	    r, &(struct key_response){.code = code, .location = body, .body = view(body)});
 }
 
 TEST(test_discovery)
@@ -653,7 +654,7 @@ TEST(test_oversized_claims)
 
 TEST(test_oversized_keys)
 {
-	json_t *too_many = json_array();
+	json_t *many = json_array();
 	char patch[2048];
 	struct jwks *set;
 	size_t len = (size_t)snprintf(patch, sizeof patch, "{'n':'");
@@ -671,10 +672,10 @@ TEST(test_oversized_keys)
 	assert_int_equal(jwks_count(set), 0);
 	jwks_free(set);
 
-	for (size_t i = 0; i <= JWKS_KEYS_MAX; i++)
-		assert_int_equal(json_array_append_new(too_many, public_key(ec, "{}")), 0);
-	set = import(too_many);
-	assert_int_equal(jwks_count(set), JWKS_KEYS_MAX);
+	for (size_t i = 0; i < 200; i++)
+		assert_int_equal(json_array_append_new(many, public_key(ec, "{}")), 0);
+	set = import(many);
+	assert_int_equal(jwks_count(set), 200);
 	jwks_free(set);
 }
 
@@ -787,7 +788,25 @@ TEST(test_failed_discovery)
 	assert_int_equal(fail_refresh(true, (struct key_response){.code = 404}, "status 404"), 1);
 	assert_int_equal(fail_refresh(false, (struct key_response){.failure = "reset"}, "reset"),
 	                 1);
-	assert_int_equal(fail_refresh(true, loop, "only three redirects"), 4);
+	assert_int_equal(fail_refresh(true, loop, "only six redirects"), 7);
+	assert_int_equal(fail_refresh(false, (struct key_response){.code = 429}, "status 429"), 1);
+}
+
+TEST(test_provider_asks_to_wait)
+{
+	enum { RESUME_US = 60000000 };
+	struct key_refresh r;
+	int64_t timeout_ms;
+
+	key_refresh_init(&r, &settings);
+	assert_non_null(key_refresh_poll(&r, 0, &timeout_ms));
+	key_refresh_on_response(&r, &(struct key_response){.code = 429, .resume_us = RESUME_US});
+	key_refresh_demand(&r);
+	assert_null(key_refresh_poll(&r, RESUME_US - 1, &timeout_ms));
+	assert_true(key_refresh_has_answered(&r, 1000000));
+	assert_false(key_refresh_has_answered(&r, RESUME_US - 1000000));
+	assert_non_null(key_refresh_poll(&r, RESUME_US, &timeout_ms));
+	key_refresh_close(&r);
 }
 
 TEST(test_saved_keys_of_other_settings)

@@ -184,6 +184,15 @@ TEST(test_refused_or_unavailable)
 	assert_int_equal(refresh(200, tokens, "{'sub':'ann','email':'a@b'}"), OIDC_REFUSED);
 	assert_int_equal(refresh(400, "{'error':'invalid_grant'}", NULL), OIDC_REFUSED);
 	assert_int_equal(refresh(400, "{'error':'interaction_required'}", NULL), OIDC_REFUSED);
+	assert_int_equal(refresh(403, "{'error':'mfa_required'}", NULL), OIDC_REFUSED);
+	assert_int_equal(refresh(200, "{'error':'token_revoked'}", NULL), OIDC_REJECTED);
+	assert_int_equal(refresh(403, "{'error':'unauthorized_client'}", NULL), OIDC_REJECTED);
+	assert_int_equal(
+	    refresh(
+	        400,
+	        "{'error':'unauthorized_client','error_description':'refresh_token is invalid'}",
+	        NULL),
+	    OIDC_REJECTED);
 	assert_int_equal(refresh(400, "", NULL), OIDC_REJECTED);
 	assert_int_equal(refresh(400, "{'error':'invalid_scope'}", NULL), OIDC_REJECTED);
 	assert_int_equal(refresh(200, tokens, NULL), OIDC_UNAVAILABLE);
