@@ -137,7 +137,7 @@ def test_streams_and_copies():
         )
         run(bob, "os.write(2, b'EACCES /x\\x1b[2Jy\\n')")
         wait_until(
-            lambda: "/x?[2Jy" in node.admin("upstreams").text,
+            lambda: r"/x\x1b[2Jy" in node.admin("upstreams").text,
             30,
             "a denial is shown without control characters",
         )

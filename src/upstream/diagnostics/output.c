@@ -1,6 +1,5 @@
 #include "upstream/diagnostics/output.h"
 
-#include <ctype.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -129,10 +128,6 @@ void process_output_line(struct process_output *output, struct upstream *up,
 			output->has_socket_denial = true;
 		(void)snprintf(up->output->last_denial, sizeof up->output->last_denial, "%.255s",
 		               text + strlen(SANDBOX_DENIAL));
-		for (char *at = up->output->last_denial; *at != '\0'; at++) {
-			if (iscntrl((unsigned char)*at)) /* it is shown on a terminal */
-				*at = '?';
-		}
 	}
 	process_log_add(output->log, OUTPUT_STDERR, clock_ms(CLOCK_REALTIME), text);
 	if (upstream_may_log_output(up->config))
@@ -186,7 +181,13 @@ void process_output_start(struct process_output *output, const struct upstream *
                           struct instance_owner owner, pid_t pid)
 {
 	open_output(output, up, owner, pid);
+	output->ending[0] = '\0';
 	process_log_add(output->log, OUTPUT_START, clock_ms(CLOCK_REALTIME), "started");
+}
+
+void process_output_note_exit(struct process_output *output, const char *ending)
+{
+	(void)snprintf(output->ending, sizeof output->ending, "%s", ending);
 }
 
 void process_output_stop(struct process_output *output)
@@ -226,17 +227,14 @@ static void append_printable(char *text, size_t cap, const char *separator, cons
 }
 
 /* The report can quote the upstream, so a bug report gets only how its process ended. */
-static void log_failure(const struct upstream *up, bool was_ready, const char *report)
+static void log_failure(const struct upstream *up, bool was_ready, const char *ending,
+                        const char *report)
 {
-	static const char *const endings[] = {"exited with status ", "terminated by signal "};
 	AUTO_BUF public_text = buf_with_limit(SIZE_MAX);
 
 	buf_printf(&public_text, "%s", was_ready ? "failed" : "failed to start");
-	for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
-		if (text_starts_with(report, endings[i]))
-			buf_printf(&public_text, ": %s%ld", endings[i],
-			           strtol(report + strlen(endings[i]), NULL, 10));
-	}
+	if (ending[0] != '\0')
+		buf_printf(&public_text, ": %s", ending);
 	upstream_log_private(up->config, UPSTREAM_LOG_WARNING, buf_text(&public_text), "%s",
 	                     report);
 }
@@ -259,7 +257,8 @@ void process_output_fail(struct process_output *output, struct upstream *up,
 		append_printable(report, sizeof report, " ",
 		                 "(while listing its tools without a user's credentials; set them "
 		                 "in \"discovery\")");
-	log_failure(up, was_ready, report);
+	log_failure(up, was_ready, output->ending, report);
+	output->ending[0] = '\0';
 	(void)snprintf(up->output->last_error, sizeof up->output->last_error, "%.255s", report);
 	if (n > 1)
 		log_excerpt(up, lines, n, cause);

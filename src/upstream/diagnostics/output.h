@@ -19,6 +19,7 @@ struct process_output {
 	pid_t pid;
 	bool stderr_split;      /* the last line was too long, and continues */
 	bool has_socket_denial; /* see process_output_has_socket_denial() */
+	char ending[64];        /* from process_output_note_exit(), or empty */
 	char user[256];         /* from process_output_set_user(), or empty */
 };
 
@@ -46,6 +47,8 @@ void process_output_line(struct process_output *output, struct upstream *up,
                          struct instance_owner owner, const char *line, size_t len);
 /* Return whether a line of the current process has reported a denied use of a socket. */
 bool process_output_has_socket_denial(const struct process_output *output);
+/* Note how the process has ended, for process_output_fail(). The text may appear in bug reports. */
+void process_output_note_exit(struct process_output *output, const char *ending);
 /* Record that the node stopped the process. Does nothing if there is none, or if its failure was
  * already recorded. */
 void process_output_stop(struct process_output *output);

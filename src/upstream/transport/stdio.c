@@ -75,11 +75,26 @@ static void on_stderr(void *arg, const char *line, size_t len)
 	stdio->ops.on_stderr(stdio->ops.arg, line, len);
 }
 
+static void report_own_exit(const struct stdio_transport *stdio,
+                            const struct subprocess_result *end,
+                            char ret_reason[UPSTREAM_REASON_MAX])
+{
+	const int64_t uptime_ms = upstream_set_now_ms(stdio->upstream->set) - stdio->started_ms;
+	char ending[64];
+
+	(void)snprintf(ending, sizeof ending, "%s %d",
+	               end->reason == SUBPROCESS_EXITED ? "exited with status"
+	                                                : "terminated by signal",
+	               end->code);
+	(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s after %" PRId64 " ms", ending,
+	               uptime_ms);
+	stdio->ops.on_exit(stdio->ops.arg, ending);
+}
+
 static void on_process_exit(void *arg, const struct subprocess_result *end)
 {
 	struct stdio_transport *stdio = arg;
 	const struct transport_ops ops = stdio->ops;
-	const int64_t uptime_ms = upstream_set_now_ms(stdio->upstream->set) - stdio->started_ms;
 	char reason[UPSTREAM_REASON_MAX];
 
 	if (end->reason == SUBPROCESS_OUTPUT_LIMIT)
@@ -93,10 +108,7 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 	else if (cgroup_tree_describe_kill(subprocess_pid(stdio->child), reason, sizeof reason))
 		pool_account_count_memory_kill(stdio->upstream->account);
 	else
-		(void)snprintf(reason, sizeof reason, "%s %d after %" PRId64 " ms",
-		               end->reason == SUBPROCESS_EXITED ? "exited with status"
-		                                                : "terminated by signal",
-		               end->code, uptime_ms);
+		report_own_exit(stdio, end, reason);
 	stdio_transport_free(stdio);
 	ops.on_close(ops.arg, reason, 0);
 }

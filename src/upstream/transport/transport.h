@@ -21,6 +21,9 @@ struct transport_ops {
 	void (*on_message)(void *arg, const struct mcp_incoming *message);
 	/* Called for lines that the process writes to stderr; during a flood, only for some. */
 	void (*on_stderr)(void *arg, const char *line, size_t len);
+	/* Stdio only: the process has ended by itself, as `ending` says without quoting it.
+	 * on_close follows. Must not use the transport. */
+	void (*on_exit)(void *arg, const char *ending);
 	/* Called when a response to this request can no longer arrive, even if one was already
 	 * delivered. not_executed is true if the server is known not to have started the
 	 * request. */
