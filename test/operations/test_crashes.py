@@ -236,7 +236,7 @@ def test_archive_omits_private_values():
         user = User(node, "planted-user", groups="planted-group")
         user.call("tickets_work", say="planted-output\n", other="planted-argument")
         user.request("tools/call", name="planted-tool", arguments={})
-        assert "planted-result" in str(
+        assert "exited with status 1" in str(
             user.request("tools/call", name="tickets_work", arguments={"crash": "planted-result"})
         )
         for _ in range(400):  # the alarm about the connection limit names the busiest client

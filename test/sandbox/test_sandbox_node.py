@@ -161,8 +161,13 @@ def test_streams_and_copies():
                 == "ok True"
             )
         crash = "os.write(2, b'filler\\n' * 500 + b'Error: last words\\n'); os._exit(3)"
-        assert "last words" in str(
+        assert "exited with status 3" in str(
             bob.request("tools/call", name="a_run", arguments={"code": crash})
+        )
+        wait_until(
+            lambda: node.lab.log.grep("exited with status 3 .*last words"),
+            30,
+            "the cause is logged",
         )
 
 
