@@ -472,6 +472,7 @@ def test_haproxy_configurations_agree():
     placement = r"bind [:@]|server \S+ \S+:8080|@[A-Z]+@"
     additions = (
         r"default-path|hard-stop-after|tune\.(maxaccept|runqueue|pool)|option idle-close|"
+        r"\.if|default-server no-sni-auto|\.endif|"
         r"default-server ssl|timeout connect 10s|http-after-response set-header Erlmcp-Proxy-"
     )
     assert directives(hosts, f"{placement}|{additions}") == directives(plain, placement)
