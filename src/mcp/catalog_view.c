@@ -4,10 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/text.h"
+#include "mcp/apps.h"
+#include "mcp/capabilities.h"
 #include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/payload.h"
@@ -159,131 +160,46 @@ size_t catalog_source_qualifier_length(const struct catalog_source *source, cons
 {
 	if (source->uri_prefix != NULL && text_starts_with(uri, source->uri_prefix))
 		return strlen(source->uri_prefix);
-	if (source->pages.prefix != NULL && text_starts_with(uri, source->pages.prefix))
-		return strlen(source->pages.prefix);
 	return 0;
 }
 
-/* --- Names that apps use --------------------------------------------------------------------- */
+/* --- MCP Apps -------------------------------------------------------------------------------- */
 
-/* Whether a source has a tool or page that an app refers to. */
-enum claim { CLAIM_NONE, CLAIM_FILTERED, CLAIM_SERVED };
-
-static bool may_use(const struct catalog_view *view, const struct catalog_source *s,
-                    enum catalog_kind kind, const char *name)
+/* entry may be NULL. */
+static bool is_only_for_apps(enum catalog_kind kind, const char *name,
+                             const struct catalog_entry *entry)
 {
-	return view->access.allows == NULL || view->access.allows(&view->access, s, kind, name);
+	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE)
+		return apps_is_page(name);
+	return kind == CATALOG_TOOL && entry != NULL &&
+	       capabilities_tool_is_app_only(entry->definition);
 }
 
-/* A host displays an app only for a call of one of its server's tools. */
-static bool may_use_some_tool(const struct catalog_view *view, const struct catalog_source *s)
+static bool source_has_app(struct catalog_view *view, const struct catalog_source *s)
 {
 	const struct catalog_entry *tool;
 	size_t position = 0;
 
 	while ((tool = source_next(s, CATALOG_TOOL, &position)) != NULL) {
-		if (may_use(view, s, CATALOG_TOOL, tool->name))
+		if (tool->has_app)
 			return true;
 	}
-	return false;
+	return source_uses_scheme(view, s, "ui:");
 }
 
-/* Return whether a tool of the source links to the page uri, or to any app if uri is NULL. */
-static bool source_links_to(struct catalog_view *view, const struct catalog_source *s,
-                            const char *uri)
+/* A page knows nothing of prefixes, or of the names that a tool set has chosen. */
+static struct catalog_route find_for_app(struct catalog_view *view, const char *name)
 {
-	enum { TOOL_COST = 16 }; /* of the budget */
+	const bool has_one_upstream = view->n == 2; /* the first source is the node's own */
+	const struct catalog_source *only = has_one_upstream ? &view->sources[1] : NULL;
 	const struct catalog_entry *tool;
-	size_t position = 0;
 
-	while (view->budget > 0 && (tool = source_next(s, CATALOG_TOOL, &position)) != NULL) {
-		if (tool->has_app && (uri == NULL || apps_tool_links_to(tool->definition, uri)))
-			return true;
-		view->budget -= view->budget < TOOL_COST ? view->budget : TOOL_COST;
-	}
-	return false;
-}
-
-static bool source_has_apps(struct catalog_view *view, const struct catalog_source *s)
-{
-	return source_links_to(view, s, NULL) || source_uses_scheme(view, s, "ui:");
-}
-
-static enum claim claim_tool(struct catalog_view *view, struct catalog_route *route)
-{
-	const struct catalog_source *s = route->source;
-	bool filtered;
-
-	route->entry = source_find(s, CATALOG_TOOL, route->name);
-	if (route->entry != NULL)
-		return apps_may_call(route->entry->definition) && source_has_apps(view, s)
-		           ? CLAIM_SERVED
-		           : CLAIM_NONE;
-	filtered = catalog_find(s->catalog, CATALOG_TOOL, route->name) != NULL
-	               ? hides_name(s, CATALOG_TOOL, route->name)
-	               : s->hides_tool != NULL && s->hides_tool(s->provider, route->name);
-	return filtered && source_has_apps(view, s) ? CLAIM_FILTERED : CLAIM_NONE;
-}
-
-static enum claim claim_page(struct catalog_view *view, struct catalog_route *route)
-{
-	route->entry = source_match(view, route->source, route->name);
-	if (route->entry == NULL && !source_links_to(view, route->source, route->name))
-		return CLAIM_NONE;
-	return source_allows(route->source, route->name) ? CLAIM_SERVED : CLAIM_FILTERED;
-}
-
-/* The upstreams that have a tool or page under one of their own names. */
-struct claimants {
-	unsigned allowed;             /* how many of them the client may use it at */
-	struct catalog_route granted; /* one of those */
-	struct catalog_route denied;  /* one of the others; its source is NULL if it is filtered */
-	bool has_denied;
-	bool contested;   /* the client could be displaying the app of one of the others */
-	bool provisional; /* an upstream that is starting could be another one */
-};
-
-static struct claimants find_claimants(struct catalog_view *view, enum catalog_kind kind,
-                                       const char *name, const struct catalog_source *except)
-{
-	struct claimants found = {.denied = {.name = name}};
-
-	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
-		struct catalog_route route = {.source = s, .name = name};
-		enum claim claim;
-
-		if (s->pages.prefix == NULL || s == except)
-			continue;
-		found.provisional |= source_is_starting(s, 1U << CATALOG_TOOL | RESOURCE_KINDS);
-		claim = kind == CATALOG_TOOL ? claim_tool(view, &route) : claim_page(view, &route);
-		if (claim == CLAIM_SERVED && may_use(view, s, kind, name)) {
-			found.allowed++;
-			found.granted = route;
-		} else if (claim != CLAIM_NONE) {
-			found.has_denied = true;
-			found.contested = found.contested || may_use_some_tool(view, s);
-			found.denied = claim == CLAIM_SERVED ? route : found.denied;
-		}
-	}
-	return found;
-}
-
-/* Store the route of an app's tool name or page URI in *ret. Returns false if no upstream has it.
- * What one app may not use is denied, because it must not reach another app's server instead. */
-static bool find_for_app(struct catalog_view *view, enum catalog_kind kind, const char *name,
-                         struct catalog_route *ret)
-{
-	const struct claimants found = find_claimants(view, kind, name, NULL);
-
-	if (found.allowed == 0 && !found.has_denied)
-		return false;
-	if (found.allowed > 1 || view->budget == 0)
-		*ret = (struct catalog_route){.name = name, .ambiguous = true};
-	else
-		*ret = found.allowed == 1 && !found.contested ? found.granted : found.denied;
-	ret->provisional = found.provisional;
-	ret->for_app = true;
-	return true;
+	if (only == NULL || view->hides_apps)
+		return (struct catalog_route){.name = name};
+	tool = source_find(only, CATALOG_TOOL, name);
+	if (tool == NULL || !apps_may_call(tool->definition) || !source_has_app(view, only))
+		return (struct catalog_route){.name = name};
+	return (struct catalog_route){.source = only, .entry = tool, .name = name};
 }
 
 /* --- Lookups --------------------------------------------------------------------------------- */
@@ -341,34 +257,11 @@ static struct catalog_route find_name(const struct catalog_view *view, enum cata
 	return best;
 }
 
-/* A name with a prefix says which upstream it means, so no other upstream can contest it. A name
- * without one, or one that a tool set has chosen, may also be what another upstream's app calls. */
 static struct catalog_route find_tool(struct catalog_view *view, const char *name)
 {
-	struct catalog_route route = find_name(view, CATALOG_TOOL, name);
-	const bool lacks_prefix = route.name == name; /* otherwise it points past the prefix */
-	const struct catalog_source *own;
+	const struct catalog_route route = find_name(view, CATALOG_TOOL, name);
 
-	if (route.source == NULL) {
-		(void)find_for_app(view, CATALOG_TOOL, name, &route);
-		return route;
-	}
-	if (route.entry == NULL)
-		return route;
-	if (!lacks_prefix &&
-	    selection_new_name(route.source->selection, CATALOG_TOOL, route.name) == NULL)
-		return route;
-	own = strcmp(route.name, name) == 0 ? route.source : NULL;
-	route.ambiguous = find_claimants(view, CATALOG_TOOL, name, own).allowed > 0;
-	return route;
-}
-
-static bool source_fits_scheme(struct catalog_view *view, const struct catalog_source *source,
-                               const char *uri)
-{
-	if (apps_is_page(uri))
-		return source_has_apps(view, source);
-	return source_uses_scheme(view, source, uri);
+	return route.source != NULL ? route : find_for_app(view, name);
 }
 
 /* Return the only source that could serve an unlisted URI, or NULL if there are none or several. */
@@ -380,7 +273,7 @@ static const struct catalog_source *find_only_candidate(struct catalog_view *vie
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
 		if (!s->serves_unlisted || !source_allows(s, uri))
 			continue;
-		if (by_scheme && !source_fits_scheme(view, s, uri))
+		if (by_scheme && !source_uses_scheme(view, s, uri))
 			continue;
 		if (found != NULL)
 			return NULL;
@@ -416,11 +309,6 @@ static struct catalog_route find_listed_uri(struct catalog_view *view, enum cata
 	return route;
 }
 
-static bool leads_to_unnamed_source(const struct catalog_route *route)
-{
-	return route->source != NULL && route->source->name == NULL;
-}
-
 static struct catalog_route find_uri(struct catalog_view *view, enum catalog_kind kind,
                                      const char *uri)
 {
@@ -433,16 +321,9 @@ static struct catalog_route find_uri(struct catalog_view *view, enum catalog_kin
 		route.entry = route.source == NULL ? NULL : source_find(s, kind, route.name);
 		return route;
 	}
-	/* The upstream has been removed, and no other may take over its pages. */
-	if (apps_is_qualified(uri) && view->n > 0 &&
-	    view->sources[view->n - 1].pages.prefix != NULL)
-		return route;
 	route = find_listed_uri(view, kind, uri, view->sources + view->n);
 	if (route.entry != NULL && route.entry->kind == CATALOG_SKILL)
 		route.entry = NULL;
-	if (kind == CATALOG_RESOURCE && apps_is_page(uri) && !leads_to_unnamed_source(&route) &&
-	    find_for_app(view, kind, uri, &route))
-		return route;
 	if (route.source == NULL)
 		route.source = find_only_candidate(view, uri, false);
 	if (route.source == NULL)
@@ -486,6 +367,8 @@ struct catalog_route catalog_view_find(struct catalog_view *view, enum catalog_k
 		route = find_skill(view, name);
 	else
 		route = kind == CATALOG_TOOL ? find_tool(view, name) : find_name(view, kind, name);
+	if (view->hides_apps && is_only_for_apps(kind, route.name, route.entry))
+		return (struct catalog_route){.name = name};
 	if (route.source == NULL || is_selected_route(&route, kind))
 		return route;
 	return (struct catalog_route){.name = name, .provisional = route.provisional};
@@ -609,10 +492,6 @@ static void place_item(struct catalog_view *view, struct catalog_item *item, str
 	if ((RESOURCE_KINDS & 1U << kind) != 0) {
 		item->prefix = "";
 		if (s->uri_prefix == NULL)
-			return;
-		if (apps_is_page(item->entry->name))
-			item->prefix = apps_page_prefix(&s->pages, item->entry->name);
-		if (item->prefix[0] != '\0')
 			return;
 		item->rival = find_uri_rival(view, item);
 		if (item->rival != NULL || view->budget == 0)
@@ -790,44 +669,11 @@ static void patch_definition(struct buf *b, size_t start, const json_t *patch)
 	}
 }
 
-static void qualify_tool_links(struct buf *b, size_t start, const struct catalog_item *item)
+static void remove_page_links(struct buf *b, size_t start, const struct catalog_item *item)
 {
-	json_auto_t *patch = apps_qualify_links(&item->source->pages, item->entry->definition);
+	json_auto_t *patch = apps_remove_links(item->entry->definition);
 
 	patch_definition(b, start, patch);
-}
-
-static void close_tool_to_apps(struct buf *b, size_t start, const struct catalog_item *item)
-{
-	json_auto_t *patch = apps_may_call(item->entry->definition) ? apps_model_only() : NULL;
-
-	patch_definition(b, start, patch);
-}
-
-/* A host lets an app call every tool of its connection, unless the tool's visibility forbids that.
- * Return an array that says for each source whether its tools must forbid it, because it has no app
- * and the list has another source's. The caller frees it. items are in source order. */
-static bool *find_closed_sources(const struct catalog_view *view, const struct catalog_item *items,
-                                 size_t n_items)
-{
-	bool *is_closed = xcalloc(view->n + 1, sizeof *is_closed);
-	bool lists_app = false;
-
-	for (size_t i = 0; i < n_items; i++) {
-		/* A source must not be able to hide an app by using up a shared budget. */
-		struct catalog_view budget = {.budget = CATALOG_MESSAGE_BUDGET};
-		const struct catalog_source *source = items[i].source;
-
-		if (i > 0 && source == items[i - 1].source)
-			continue;
-		if (source_has_apps(&budget, source))
-			lists_app = true;
-		else
-			is_closed[source - view->sources] = true;
-	}
-	if (!lists_app)
-		memset(is_closed, 0, view->n * sizeof *is_closed);
-	return is_closed;
 }
 
 static void put_cursor(struct buf *b, const struct catalog_item *last)
@@ -847,16 +693,18 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 	const size_t start = ret->len;
 	struct catalog_item *items;
 	size_t visible = 0;
-	bool *is_closed;
 	size_t n;
 
 	if (cursor != NULL && !text_starts_with(cursor, cursor_prefix))
 		return ST_INVALID;
 	if (catalog_view_items(view, kind, &items, &n) != ST_OK)
 		return ST_NOMEM;
-	is_closed = find_closed_sources(view, items, kind == CATALOG_TOOL ? n : 0);
 	cursor = cursor == NULL ? "" : cursor + strlen(cursor_prefix);
 	for (size_t i = 0; i < n; i++) {
+		const struct catalog_entry *entry = items[i].entry;
+
+		if (view->hides_apps && is_only_for_apps(kind, entry->name, entry))
+			continue;
 		if (items[i].prefix != NULL &&
 		    compare_joined(items[i].prefix, items[i].name, cursor, "") > 0)
 			items[visible++] = items[i];
@@ -871,10 +719,8 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 		if (n > 0)
 			buf_u8(ret, ',');
 		put_item(ret, &items[n], has_session);
-		if (items[n].entry->has_app)
-			qualify_tool_links(ret, item_start, &items[n]);
-		else if (is_closed[items[n].source - view->sources])
-			close_tool_to_apps(ret, item_start, &items[n]);
+		if (view->hides_apps && items[n].entry->has_app)
+			remove_page_links(ret, item_start, &items[n]);
 		if (view->on_listed != NULL)
 			view->on_listed(view->is_listed_arg, items[n].source, items[n].entry);
 	}
@@ -882,7 +728,6 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 	if (n < visible)
 		put_cursor(ret, &items[n - 1]);
 	buf_u8(ret, '}');
-	free(is_closed);
 	free(items);
 	return buf_status(ret);
 }

@@ -8,18 +8,15 @@
  * longest prefix, then to the first upstream.
  *   - A URI belongs to the first source that lists it, or has a template or a skill that covers
  *     it. Other sources are reached through a qualified URI, erlmcp://UPSTREAM/URI.
- *   - The pages of MCP Apps are qualified (mcp/apps.h), so that no change to any catalog can
- *     redirect them. An app itself uses its server's own names and URIs. Those are accepted if the
- *     app can only have come from one source.
- *   - If a list of tools has a source with an app, the tools of the sources without one are marked
- *     as being for the model only, so that hosts do not let the app call them.
+ *   - A host lets the page of an MCP App use everything on its connection, so a view of several
+ *     servers has no pages, no links to them, and no tools that are only for them. In a view of one
+ *     upstream, the page can call that upstream's tools by their own names.
  *   - In a tool set, only selected tools and prompts have a name, and a renamed tool takes
  *     precedence. A URI has the same source whether or not it is selected, so that a link never
  *     leads to another upstream. */
 #ifndef MCP_CATALOG_VIEW_H
 #define MCP_CATALOG_VIEW_H
 
-#include "mcp/apps.h"
 #include "mcp/catalog.h"
 #include "mcp/upstream_lists.h"
 #include "mcp/uri_template.h"
@@ -42,7 +39,6 @@ struct catalog_source {
 	const char *name;       /* of the upstream; NULL for the node's own catalog */
 	const char *prefix;     /* of tool and prompt names; needs no escaping in JSON */
 	const char *uri_prefix; /* of qualified URIs; needs no escaping; NULL if there are none */
-	struct page_qualifier pages;
 	const struct catalog *catalog;
 	/* The client's overrides, or NULL. Their names are looked up in overrides, not catalog. */
 	const struct list_set *overridden;
@@ -57,18 +53,6 @@ struct catalog_source {
 	const json_t *selection;   /* NULL unless the view is a tool set's; see mcp/selection.h */
 	/* Return whether clients may access the resource uri. NULL allows all. */
 	bool (*allows_uri)(const struct provider *provider, const char *uri);
-	/* Return whether the upstream has a tool that is filtered out of catalog. May be NULL. */
-	bool (*hides_tool)(const struct provider *provider, const char *name);
-};
-
-/* What the client of a view may use. Lookups consult it only to choose among the sources of apps,
- * so the caller must still authorize their result. All pointers are borrowed. */
-struct catalog_access {
-	/* NULL allows everything. */
-	bool (*allows)(const struct catalog_access *access, const struct catalog_source *source,
-	               enum catalog_kind kind, const char *name);
-	const void *rules;
-	const void *caller;
 };
 
 /* The sources that a client can use, in configuration order. */
@@ -78,7 +62,7 @@ struct catalog_view {
 	/* Remaining bytes of comparisons, initially CATALOG_MESSAGE_BUDGET. At 0, templates no
 	 * longer match, and the URIs given to the client are qualified as a precaution. */
 	size_t budget;
-	struct catalog_access access;
+	bool hides_apps; /* it merges several servers; catalog_view_items() ignores this */
 	/* Return whether lists may include any entry of a source. NULL includes all. */
 	bool (*is_source_listed)(const void *arg, const struct catalog_source *source);
 	/* Return whether lists include an entry of such a source. NULL includes all. */
@@ -96,10 +80,6 @@ struct catalog_route {
 	const struct catalog_entry *entry;   /* NULL if the source does not list the name */
 	const char *name;                    /* without the source's prefix */
 	bool provisional; /* a source that is still starting could change the result */
-	bool for_app;     /* the name was looked up as one that an app could have used */
-	/* The name could mean several sources. source is NULL, unless the name is also that of a
-	 * listed tool without a prefix, which is what a client without apps means. */
-	bool ambiguous;
 };
 
 /* Look up a name, URI or URI template that a client sent.
@@ -107,10 +87,7 @@ struct catalog_route {
  * A resource resolves to the entry that lists it or to a matching template. Failing that, it
  * resolves without an entry to the only source that serves unlisted resources, or to the only such
  * source that uses its scheme. A name resolves without an entry if the list of the upstream that
- * has the longest matching prefix is unknown.
- *
- * A plain page URI, or a tool name that is not listed, resolves to the only source with apps that
- * has it. Sources whose tools the client cannot use do not compete. */
+ * has the longest matching prefix is unknown. */
 struct catalog_route catalog_view_find(struct catalog_view *view, enum catalog_kind kind,
                                        const char *name);
 
@@ -123,7 +100,7 @@ bool catalog_source_selects(const struct catalog_source *source, enum catalog_ki
 bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalog_source *source,
                                   const char *uri);
 
-/* Return the length of the source's qualifier, of either form, at the start of uri, or 0. */
+/* Return the length of the source's qualifier at the start of uri, or 0. */
 size_t catalog_source_qualifier_length(const struct catalog_source *source, const char *uri);
 
 /* Return whether a list of this kind is still expected from a source that is starting. */

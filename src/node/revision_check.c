@@ -13,6 +13,7 @@
 #include "lib/control/server.h"
 #include "lib/os/lockfile.h"
 #include "node/config_check.h"
+#include "node/exposure_check.h"
 #include "node/feature/problems.h"
 #include "node/feature/secrets/key_file.h"
 #include "node/identity_file.h"
@@ -187,8 +188,14 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 			check_rules(list, config, text, parts, false);
 		warn_about_spaces(list, text, parts[REVISION_RULES]);
 	}
-	if (cause == NULL)
+	if (cause == NULL) {
+		json_t *servers = (number > 0 ? parts : files)[REVISION_SERVERS];
+
 		check_rules_confine(list, config);
+		exposure_check_in_force(list, config, servers, number > 0 ? text : NULL);
+		if (state_version < STATE_VERSION_0_11)
+			exposure_check_shared_pins(list, config, servers);
+	}
 	json_decref(parts[REVISION_SERVERS]);
 	json_decref(parts[REVISION_RULES]);
 	return cause == NULL ? number : 0;

@@ -71,11 +71,10 @@ static void adapt_for_client(json_t *opaque, const json_t *decoded)
 	json_decref(error);
 }
 
-/* Every page link that remains after qualification starts with the qualifier. */
+/* No page link survives its removal. */
 static void check_page_links(const json_t *opaque)
 {
-	static const struct page_qualifier qualifier = {.prefix = "ui://a.erlmcp/"};
-	json_t *patched = payload_patched(opaque, apps_qualify_links(&qualifier, opaque));
+	json_t *patched = payload_patched(opaque, apps_remove_links(opaque));
 	json_t *plain = jansson_load(payload_bytes(patched), 0, NULL);
 	const json_t *meta = json_object_get(plain, "_meta");
 	const json_t *links[] = {json_object_get(json_object_get(meta, "ui"), "resourceUri"),
@@ -84,9 +83,7 @@ static void check_page_links(const json_t *opaque)
 
 	assert(plain != NULL);
 	for (size_t i = 0; i < sizeof links / sizeof links[0]; i++)
-		assert(json_string_length(links[i]) == 0 ||
-		       strncmp(json_string_value(links[i]), qualifier.prefix,
-		               strlen(qualifier.prefix)) == 0);
+		assert(links[i] == NULL);
 	json_decref(plain);
 	json_decref(patched);
 }
@@ -98,7 +95,7 @@ static void check_message(struct bytes_view text, const json_t *expected)
 	json_t *message = rpc_parse(text.at, text.len, &error);
 	struct rpc_outline outline = {0};
 	struct rpc_message m;
-	const char *error;
+	const char *reason;
 	json_t *id;
 
 	if (message == NULL)
@@ -107,7 +104,7 @@ static void check_message(struct bytes_view text, const json_t *expected)
 	rpc_outline_feed(&outline,
 	                 (struct bytes_view){text.at + text.len / 2, text.len - text.len / 2});
 	id = rpc_outline_finish(&outline);
-	if (rpc_decode(message, &m, &error) == ST_OK && json_is_integer(m.id))
+	if (rpc_decode(message, &m, &reason) == ST_OK && json_is_integer(m.id))
 		assert(json_equal(id, m.id) && outline.has_method == (m.method != NULL));
 	json_decref(id);
 	check_written(message, expected);

@@ -81,8 +81,9 @@ def shared_cluster():
 class Client(team.User):
     """Sends each request to the next node."""
 
-    def __init__(self, lab, capabilities, session=True, name="alice"):
+    def __init__(self, lab, capabilities, session=True, name="alice", path="/mcp"):
         super().__init__(lab.nodes[0], name, key=lab.keys[name])
+        self.path = path
         self.nodes = itertools.cycle(lab.nodes)
         self.meta = sessionless_meta(capabilities)
         if session:
@@ -116,23 +117,23 @@ class Client(team.User):
 
 def test_first_list(lab):
     """a host's first list has the apps in every state, and other clients get no tools that are only for apps"""
-    host, plain = (
-        {
-            tool["name"]: tool
-            for tool in Client(lab, declared).request("tools/list")["result"]["tools"]
-        }
-        for declared in (RICH, PLAIN)
-    )
     for name in UPSTREAMS:
-        assert host[f"{name}_show"]["_meta"]["ui"]["resourceUri"].startswith("ui://")
-        assert (
-            f"{name}_refresh" in host and f"{name}_refresh" not in plain and f"{name}_show" in plain
+        host, plain = (
+            {
+                tool["name"]: tool
+                for tool in Client(lab, declared, path=f"/mcp/{name}").request("tools/list")[
+                    "result"
+                ]["tools"]
+            }
+            for declared in (RICH, PLAIN)
         )
+        assert host["show"]["_meta"]["ui"]["resourceUri"].startswith("ui://")
+        assert "refresh" in host and "refresh" not in plain and "show" in plain
     for name in "old-user", "old-shared", "old-cluster":
         assert json.loads(Client(lab, PLAIN).call(f"{name}_show")) == {"time": 12}
-        assert (
-            Client(lab, RICH).request("tools/call", name=f"{name}_show")["result"]["content"] == []
-        )
+        assert json.loads(Client(lab, RICH).call(f"{name}_show")) == {"time": 12}
+        alone = Client(lab, RICH, path=f"/mcp/{name}")
+        assert alone.request("tools/call", name="show")["result"]["content"] == []
 
 
 @pytest.mark.parametrize("upstream", ["old-user", "new-user", "new-shared", "new-cluster"])

@@ -462,31 +462,31 @@ def test_unusable_messages():
         check_validation_matches_python(client)
 
 
-def display_app(client, prefix, qualifier):
-    """Collect what a host and its app receive, without the qualifier of pages."""
+def display_app(client):
+    """Collect what a host and its app receive."""
     meta = {
         "ui": {"resourceUri": "ui://w/result.html", "x": [1.5]},
         "ui/resourceUri": "ui://w/result.html",
         "y": None,
     }
-    steps = {"tools": tools(client, prefix)}
+    steps = {"tools": tools(client, "")}
     uri = dict(dict(steps["tools"]["show"]["_meta"])["ui"])["resourceUri"]
     steps["page"] = client.request("resources/read", uri=uri)["result"]
     steps["app's read"] = client.request("resources/read", uri="ui://w/data.json")["result"]
-    for name in prefix + "show", "refresh":
+    for name in "show", "refresh":
         result = client.request(
             "tools/call", name=name, arguments={"meta": meta, "links": ["ui://w/data.json"]}
         )["result"]
         result["content"][0] = json.loads(result["content"][0]["text"])["tool"]
-        steps[name.removeprefix(prefix)] = result
+        steps[name] = result
     steps["tools"] = {
         name: dict(dict(tool["_meta"])["ui"]) for name, tool in steps["tools"].items()
     }
-    return json.loads(json.dumps(steps, sort_keys=True).replace(qualifier, ""))
+    return json.loads(json.dumps(steps, sort_keys=True))
 
 
 def test_apps():
-    """a host and its app see the same through three nodes, apart from the qualifier of pages"""
+    """a host and its app see the same through three nodes, on the server's own endpoint"""
     host = {"extensions": {META + "ui": {"mimeTypes": ["text/html;profile=mcp-app"]}}}
     tool = {"inputSchema": {"type": "object"}}
     app = upstream(
@@ -500,13 +500,10 @@ def test_apps():
     )
     with cluster(
         3, other=upstream("other", resources=["ui://w/app.html"]), app=app
-    ) as urls, RoundRobin(urls, capabilities=host) as proxied, Direct(
+    ) as urls, RoundRobin([url + "/app" for url in urls], capabilities=host) as proxied, Direct(
         [app["command"], *app["args"]], capabilities=host
     ) as direct:
-        assert_same(
-            display_app(direct, "", "ui://app.erlmcp/"),
-            display_app(proxied, "app_", "ui://app.erlmcp/"),
-        )
+        assert_same(display_app(direct), display_app(proxied))
 
 
 def filesystem(client, directory):

@@ -165,8 +165,10 @@ def wait_for_update(user, node, upstream, session):
     user.node = node
     stream = user.send("GET")
     received = threading.Event()
+    # The first notification may be the one with which the stream starts.
+    updates = (line for line in stream if URI.encode() in line)
     threading.Thread(
-        target=lambda: any(URI.encode() in line for line in stream) and received.set(), daemon=True
+        target=lambda: any(updates) and any(updates) and received.set(), daemon=True
     ).start()
     wait_until(
         lambda: upstream.notify(session) or received.is_set(),

@@ -252,6 +252,7 @@ def test_subscriptions_outlive_the_node(lab):
     owner.kill9()
     survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
     with client.stream(survivors[0]) as stream:
+        assert any(b"resources/updated" in line for line in stream), "for the time without a stream"
         assert client.texts(survivors[1], "slow")[0] == "done"
         assert any(b"resources/updated" in line for line in stream)
 

@@ -1,5 +1,6 @@
 """Readers that miss events of a bounded stream, and requests that cause replicated writes."""
 
+import collections
 import contextlib
 import http.client
 import os
@@ -56,9 +57,14 @@ def collect(stream):
 
 
 def wait_updated(user, messages, uris):
+    """The first notification of each resource may be the one with which a stream starts."""
+
     def updated():
         user.call("update", tag="done", rounds=1)
-        return uris <= {message.get("params", {}).get("uri") for message in messages}
+        counts = collections.Counter(
+            message.get("params", {}).get("uri") for message in messages[:]
+        )
+        return all(counts[uri] > 1 for uri in uris)
 
     wait_until(updated, WAIT_TIMEOUT_S, "every resource is reported as updated")
 
@@ -83,6 +89,24 @@ def start_on_follower(lab):
     user.call("read", tag="start")
     user.node = leader
     return user, owner
+
+
+def test_update_while_the_stream_is_away():
+    """a subscriber that returns, to any node, is told to read again what it still subscribes to"""
+    with cluster(3) as lab:
+        user = team.User(lab.nodes[0], "alice").initialize()
+        user.call("read", tag="start")
+        for name in "dropped", "kept":
+            user.request("resources/subscribe", uri=f"busy://{name}")
+        user.request("resources/unsubscribe", uri="busy://dropped")
+        for user.node in lab.nodes:
+            with user.send("GET") as stream:
+                updates = (
+                    message["params"]["uri"]
+                    for message in sse.messages(stream, WAIT_TIMEOUT_S)
+                    if message["method"] == "notifications/resources/updated"
+                )
+                assert next(updates) == "busy://kept"
 
 
 def test_paused_owner_of_a_session():
@@ -195,6 +219,12 @@ def test_change_stream_starts_over(loss):
                 "the node serves again",
             )
         messages = collect(user.send("GET"))
+        wait_until(
+            lambda: "busy://a" in str(messages) and "busy://b" in str(messages),
+            WAIT_TIMEOUT_S,
+            "the stream has started",
+        )
+        messages.clear()
         if loss == "deleted":
             node.eval(f'erlmcp_session:delete(<<"{CHANGES}">>).')
             wait_until(lambda: gap in str(messages), WAIT_TIMEOUT_S, "the gap is reported")

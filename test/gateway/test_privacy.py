@@ -3,14 +3,19 @@
 import contextlib
 import json
 import pathlib
+import re
 
 import pytest
 
 import team
 from apply_cluster import REJECTED, Cluster
+from connection_cluster import PUBLIC_URL, Person, ProjectsHandler
 from gateway import ERLMCP, Gateway, python, rewrite
+from host import previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
+from oauth_servers import ProtectedUpstream
 from sandbox_cluster import hostile, sandboxed, start, with_mounts
+from sign_in_cluster import SignInCluster
 from stdio_client import StdioClient
 
 PASSWORD = "Xk29fLq7Zp41"
@@ -43,6 +48,13 @@ def validate_online(node):
     return done.returncode, "\n".join(
         "{severity}: {message}; {suggestion}".format(**problem) for problem in problems
     )
+
+
+def upgrade(lab, node):
+    node.stop()
+    node.release = "erlmcp"
+    node.start()
+    lab.wait_serving()
 
 
 def test_stderr_is_for_operators():
@@ -144,6 +156,33 @@ def test_hidden_arguments_are_accepted(unstarted):
     assert validate_online(node)[0] == 0
 
 
+def test_upgrade_with_exposed_secrets(unstarted):
+    """validate names what the previous release has accepted, which stays in force until it changes"""
+    lab, node = unstarted, unstarted.nodes[0]
+    node.release = previous_release()
+    lab.serve("files")
+    servers = {
+        "files": lab.files,
+        "db": lab.with_arguments("${DATABASE}"),
+        "wiki": {**lab.files, "env": {"LOGIN": PASSWORD}},
+    }
+    apply(lab, servers)
+    code, problems = validate_online(node)
+    assert code != 0
+    assert re.search(r'error: upstream "db": args\[1\] contains a secret.*"env"', problems)
+    assert re.search(r"warning: mcpServers.wiki.env.LOGIN is a literal.*secrets_key_file", problems)
+
+    upgrade(lab, node)
+    lab.wait_listed("db", "wiki")
+    assert team.User(node, "alice").initialize().call("db_run", code="result = 1") == "ok 1"
+    servers["wiki"]["title"] = "Wiki"
+    apply(lab, servers)
+    changed = servers | {"db": servers["db"] | {"timeout": 9}}
+    assert "contains a secret" in apply(lab, changed, code=REJECTED)
+    changed = servers | {"wiki": {**lab.files, "env": {"LOGIN": "another"}}}
+    assert "is a literal value" in apply(lab, changed, code=REJECTED)
+
+
 def test_local_run_is_unaffected():
     """the single user of `erlmcp stdio` may have secrets in arguments, and sees the cause of a crash"""
     with Gateway() as lab:
@@ -154,3 +193,48 @@ def test_local_run_is_unaffected():
             StdioClient(ERLMCP, "stdio", "--mcp-servers-file", lab.file)
         ) as client:
             assert "out of luck" in client.call("a_remember", word="a")
+
+
+def test_shared_descriptions_are_dropped():
+    """a list that the previous release has shared loses its descriptions once all members are upgraded"""
+
+    def visible_to(person, node):
+        client = team.User(node, person.name, person.key)
+        hello = client.request("initialize", protocolVersion="2025-11-25", capabilities={})
+        return json.dumps([hello, client.request("tools/list")])
+
+    with ProtectedUpstream() as wiki, ProtectedUpstream() as shared, SignInCluster(
+        3,
+        provider=False,
+        public_url=PUBLIC_URL,
+        wiki={"url": wiki.url, "pins": {"tools": {"search": ["sha256:" + "0" * 64]}}},
+        shared={"url": shared.url, "oauth": {"shareDescriptions": True}},
+    ) as lab:
+        wiki.RequestHandlerClass = shared.RequestHandlerClass = ProjectsHandler
+        for node in lab.nodes:
+            node.release = previous_release()
+        lab.serve("wiki", "shared").wait_logins_known(1)
+        alice, bob, carol = (Person(lab, name) for name in ("alice", "bob", "carol"))
+        alice.connect("wiki")
+        carol.connect("shared")
+        assert 'upstream "wiki": if users log in' in validate_online(lab.nodes[0])[1]
+        *first, last = lab.nodes
+        for node in first:
+            upgrade(lab, node)
+        for node in lab.nodes:
+            wait_until(
+                lambda node=node: "project-of-alice" in visible_to(bob, node), WAIT_TIMEOUT_S
+            )
+
+        upgrade(lab, last)
+        for node in lab.nodes:
+            wait_until(
+                lambda node=node: re.search(
+                    "^(?!.*project-of-alice).*wiki_search", visible_to(bob, node)
+                ),
+                WAIT_TIMEOUT_S,
+                f"{node} lists only the outline",
+            )
+            assert "project-of-carol" in visible_to(bob, node)
+        assert alice.call("wiki_whoami") == "alice"
+        wait_until(lambda: "project-of-alice" in visible_to(alice, last), WAIT_TIMEOUT_S)

@@ -202,12 +202,12 @@ def test_secrets_are_redacted():
             assert (
                 client.call("a_spam", error=f"no access to {secret}.") == "no access to [redacted]."
             )
-            assert "cannot open [redacted]" in client.call("a_spam", last=f"cannot open {secret}")
+            assert "cannot open" not in client.call("a_spam", last=f"cannot open {secret}")
 
         def report():
             return lab.nodes[0].run("erlmcp-admin", "upstreams", "--json").stdout
 
-        wait_until(lambda: "cannot open" in report(), 20, "the exit is reported")
+        wait_until(lambda: "cannot open [redacted]" in report(), 20, "the exit is reported")
         assert secret not in report() + lab.log.text()
         assert "last error: spam" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout
 
@@ -229,7 +229,8 @@ def test_truncation_does_not_reveal_secrets():
             assert "...[re" in text and secret[:3] not in text, text
             # The node reads stderr in pieces of 64 KiB.
             text = client.call("a_spam", last="." * (64 * 1024 - 1) + secret)
-            assert "exited with status 1" in text and secret[1:] not in text, text
+            assert "exited with status 1" in text, text
+            assert secret[1:] not in lab.nodes[0].admin("logs", "a").output
 
 
 def roots_servers(name, **settings):

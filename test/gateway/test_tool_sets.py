@@ -42,7 +42,6 @@ SETS = {
     "apps": {
         "upstreams": {
             "docs": {"tools": ["chart", "search"], "overrides": {"chart": {"name": "plot"}}},
-            "vault": {"tools": ["erase", "view"]},
         }
     },
     "clash": {
@@ -163,7 +162,6 @@ def check_only_the_selection_is_served(lab, version):
     assert sorted(alice.read(uri) for uri in uris) == [
         "docs db://schema",
         "docs docs://pub/a",
-        "docs ui://chart",
     ]
     alice.node = lab.nodes[1]
     assert [alice.reached(tool) for tool in ("read", "git_search", "search")] == [
@@ -229,10 +227,7 @@ def check_apps(lab):
         for tool in alice.request("tools/list")["result"]["tools"]
         if "_meta" in tool
     }
-    assert {name: alice.read(uri) for name, uri in pages.items()} == {
-        "plot": "docs ui://chart",
-        "vault_view": "vault ui://chart",
-    }
+    assert {name: alice.read(uri) for name, uri in pages.items()} == {"plot": "docs ui://chart"}
     assert (
         alice.error("resources/read", uri=pages["plot"].replace("chart", "admin"))
         == "Resource not found"
@@ -246,7 +241,6 @@ def check_apps(lab):
         == alice.error("tools/call", name="read")
         == "Unknown tool"
     )
-    assert alice.reached("vault_erase") == ("vault", "erase")
 
 
 def check_rules_and_records_use_upstream_names(lab):
@@ -383,6 +377,7 @@ def check_reloading(lab):
             client.request("resources/subscribe", uri=uri)
     with alice.send("GET") as stream:
         events = sse.messages(stream)
+        assert {next(events)["params"]["uri"] for _ in range(2)} == {"docs://pub/a", "docs://pub/b"}
         other.call("vault_read", enable="more")
         wait_until(
             lambda: "vault_more" in other.names(), 30, "an upstream outside the set has changed"

@@ -76,11 +76,17 @@ class Subscriber(Caller):
     def listen(self, node):
         """Open a stream. Return a set that collects the updated URIs and the methods of other notifications."""
         received = set()
+        # A new stream starts with a notification for each subscription, which proves no delivery.
+        opening = set(self.uris) if node.release == "erlmcp" else set()
 
         def read(stream):
             with contextlib.suppress(OSError, http.client.HTTPException):
                 for message in sse.messages(stream):
-                    received.add(message.get("params", {}).get("uri", message["method"]))
+                    subject = message.get("params", {}).get("uri", message["method"])
+                    if subject in opening:
+                        opening.remove(subject)
+                    else:
+                        received.add(subject)
 
         threading.Thread(target=read, args=(self.open(node),), daemon=True).start()
         return received

@@ -25,7 +25,6 @@ TOKEN = "secret"
 TOOL_SETS = {
     "desk": {
         "upstreams": {
-            "impostor": {},
             "clock": {"tools": ["get-time"], "overrides": {"get-time": {"name": "now"}}},
         }
     }
@@ -65,7 +64,7 @@ def refresh(browser, urls, tool):
 
 
 def test_example_app():
-    """on /mcp and in a tool set, the app is displayed although another upstream lists its page, and reaches its server"""
+    """on /mcp/NAME and in a tool set, the app is displayed although another upstream lists its page, and reaches its server"""
     host = bundle_host()
     clock = {"command": NODE, "args": [EXAMPLE, "--stdio"], "state": "cluster"}
     with BridgedGateway(3, impostor=upstream("impostor", resources=[PAGE]), clock=clock) as lab:
@@ -84,7 +83,9 @@ def test_example_app():
             browser.open(urljoin(urls[0], "/livez"))
             browser.request("POST", browser.session + "/timeouts", script=55000)
             browser.run(host)
-            assert refresh(browser, urls, "clock_get-time").endswith("Z"), browser.errors()
+            assert refresh(browser, [url + "/clock" for url in urls], "get-time").endswith(
+                "Z"
+            ), browser.errors()
             assert refresh(browser, [url + "/desk" for url in urls], "now").endswith(
                 "Z"
             ), browser.errors()

@@ -294,18 +294,6 @@ bool access_allows_entry(const struct gateway *gw, const struct caller *caller,
 	return access_rules_allow(rules_for(gw, caller), caller, &target);
 }
 
-static bool allows_in_view(const struct catalog_access *access, const struct catalog_source *source,
-                           enum catalog_kind kind, const char *name)
-{
-	return access_allows_entry(access->rules, access->caller, source, kind, name);
-}
-
-void access_apply_to_view(const struct gateway *gw, const struct caller *caller,
-                          struct catalog_access *ret)
-{
-	*ret = (struct catalog_access){.allows = allows_in_view, .rules = gw, .caller = caller};
-}
-
 bool access_allows_some(const struct gateway *gw, const struct caller *caller, const char *upstream)
 {
 	return access_rules_allow_some(rules_for(gw, caller), caller, upstream);

@@ -14,7 +14,6 @@ struct access;
 struct access_target;
 struct buf;
 struct caller;
-struct catalog_access;
 struct catalog_source;
 struct gateway;
 struct user_identity;
@@ -59,9 +58,6 @@ bool access_check(const struct gateway *gw, const struct caller *caller,
 bool access_allows_entry(const struct gateway *gw, const struct caller *caller,
                          const struct catalog_source *source, enum catalog_kind kind,
                          const char *name);
-/* Make a catalog view follow the rules for the caller, which must outlive it. */
-void access_apply_to_view(const struct gateway *gw, const struct caller *caller,
-                          struct catalog_access *ret);
 /* Return whether the caller has any grant for the upstream, or for the node's own providers if
  * upstream is NULL. */
 bool access_allows_some(const struct gateway *gw, const struct caller *caller,

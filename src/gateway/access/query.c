@@ -157,10 +157,7 @@ static bool explain(const struct gateway *gw, const struct caller *caller,
 
 	if (route.source != NULL)
 		return explain_route(gw, caller, kind, &route, json_opt_str(query, "arguments"), b);
-	if (route.ambiguous)
-		buf_printf(
-		    b, "  the apps of several upstreams could mean it. Give it as it is listed\n");
-	else if (tool_set != NULL)
+	if (tool_set != NULL)
 		buf_printf(
 		    b, "  it is not in this tool set. Give the name as clients of /mcp/%s see it\n",
 		    tool_set);
@@ -172,7 +169,7 @@ static bool explain(const struct gateway *gw, const struct caller *caller,
 		    kind == CATALOG_RESOURCE
 		        ? "To select an upstream, write " CATALOG_URI_SCHEME "UPSTREAM/URI"
 		        : "Give the name as clients of /mcp see it, with the upstream's prefix");
-	if (!route.ambiguous && kind != CATALOG_RESOURCE)
+	if (kind != CATALOG_RESOURCE)
 		suggest_name(view, kind, name, b);
 	return false;
 }
@@ -197,7 +194,7 @@ static bool check_access(const struct gateway *gw, const json_t *query, struct b
 		return false;
 	}
 	view = upstream_set_view(gw->config.upstreams, gw->config.catalog, tool_set);
-	access_apply_to_view(gw, &caller, &view.access);
+	view.hides_apps &= tool_set != NULL; /* the rules also apply on /mcp/NAME */
 	if (json_object_get(query, "name") == NULL)
 		allowed = list_allowed(gw, &caller, &view, (enum catalog_kind)kind, b);
 	else

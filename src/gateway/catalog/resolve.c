@@ -15,7 +15,6 @@
 #include "gateway/placement/placement.h"
 #include "lib/base/json_text.h"
 #include "lib/base/quarantine.h"
-#include "mcp/capabilities.h"
 #include "mcp/params.h"
 #include "mcp/protocol.h"
 #include "mcp/selection.h"
@@ -76,8 +75,6 @@ struct catalog_view catalog_open_view(const struct gateway *gw, const struct cat
 		upstream_view_select_sessionless(&view, true);
 	apply_overrides(gw, client->caller, &view, client->session);
 	apply_overrides(gw, client->caller, &view, client->user);
-	if (client->caller != NULL)
-		access_apply_to_view(gw, client->caller, &view.access);
 	return view;
 }
 
@@ -186,14 +183,6 @@ static struct resolution not_found(enum catalog_kind kind, const struct catalog_
 	                                                   [CATALOG_PROMPT] = "Unknown prompt",
 	                                                   [CATALOG_SKILL] = "Unknown skill"};
 
-	if (route->ambiguous)
-		return failure(
-		    RPC_INVALID_PARAMS,
-		    kind == CATALOG_TOOL
-		        ? "Ambiguous tool name: an app could mean the tool of more than one "
-		          "upstream. Connect to the upstream's own endpoint, /mcp/NAME"
-		        : "Ambiguous URI: more than one upstream has this page. Use the URI "
-		          "from the tool's _meta, or connect to /mcp/NAME");
 	if (kind == CATALOG_TOOL && route->source != NULL)
 		return failure(RPC_INVALID_PARAMS,
 		               "Unknown tool: an upstream has not listed its tools yet. Run "
@@ -265,9 +254,8 @@ static struct resolution resolve_target(struct catalog_view *view, const struct 
 		result = not_found(t->kind, &route);
 	else if (result.entry != NULL && t->is_completion && !result.entry->provider_validates)
 		result.entry = NULL; /* see lists_send_completion() */
-	result.unknown = result.entry == NULL && !t->is_completion && !route.ambiguous;
+	result.unknown = result.entry == NULL && !t->is_completion;
 	result.uses_lists = true;
-	result.for_app = route.for_app;
 	result.provisional = route.provisional;
 	if (route.source == NULL && result.entry != NULL)
 		route.source = &view->sources[0];
@@ -415,15 +403,6 @@ struct access_target catalog_access_target(const json_t *root)
 
 /* --- Resolution ------------------------------------------------------------------------------ */
 
-static bool displays_apps(const struct catalog_client *client, const json_t *meta)
-{
-	json_auto_t *stored =
-	    client->session == NULL ? NULL : mcp_session_capabilities(*client->session);
-
-	return capabilities_has_apps(stored) ||
-	       capabilities_has_apps(json_object_get(meta, MCP_META("clientCapabilities")));
-}
-
 /* Return whether a request for skills is resolved with the catalog. No notification announces that
  * skills have changed, so /mcp/NAME passes it on unless a filter or a rule would be bypassed. */
 static bool uses_listed_skills(const struct gateway *gw, const struct catalog_client *client,
@@ -468,9 +447,6 @@ static struct resolution resolve(const struct gateway *gw, const struct catalog_
 	if (found.source != NULL &&
 	    !may_use_target(gw, client->caller, &target, &found, params, result.entry != NULL))
 		deny(&result, &target);
-	if (found.ambiguous && result.entry != NULL && !result.denied &&
-	    displays_apps(client, meta))
-		result = not_found(target.kind, &found);
 	*ret_name = found.name;
 	free(view.sources);
 	/* A subscription depends on the lists, but is not a call. MCP 2026-07-28 lacks the method.

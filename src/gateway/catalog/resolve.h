@@ -41,7 +41,6 @@ struct resolution {
 	bool denied;
 	bool unknown;     /* there is no target of that name */
 	bool uses_lists;  /* the client's overrides could change the response */
-	bool for_app;     /* so could its overrides of any upstream, not only of the target's */
 	bool provisional; /* an upstream that is still starting could change the response */
 };
 

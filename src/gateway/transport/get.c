@@ -112,6 +112,7 @@ static void open_session_stream(struct response *response, struct ipc_session st
 		response_send_event(response, &position, listeners_retry_ms(response->gateway),
 		                    (struct bytes_view){NULL, 0});
 	listeners_send_pending(response->gateway);
+	change_listener_invalidate_resources(listener, stored);
 	listener->follow.on_reply = on_stream_events;
 	listener->follow.on_gap = on_stream_gap;
 	frontend_read_events(response->gateway->frontend, &listener->follow, &listener->cursor);

@@ -202,15 +202,27 @@ static void forget_changed_uris(struct change_listener *listener)
 	listener->changed_uris = NULL;
 }
 
+static void notify_stored_subscriptions(struct change_listener *listener,
+                                        struct ipc_session session)
+{
+	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
+	struct ipc_key key;
+
+	while (ipc_next_key(&session, &key)) {
+		if (key.name.len > skip && memcmp(key.name.at, MCP_KEY_RESOURCE, skip) == 0)
+			notify_subscription(
+			    listener, (struct bytes_view){key.name.at + skip, key.name.len - skip},
+			    key.value);
+	}
+}
+
 /* Notify the client of the changed resources that it subscribes to. Subscriptions are read from the
  * session because the client may have subscribed through another node. */
 static void on_subscriptions(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct change_listener *listener = CONTAINER_OF(a, struct change_listener, session_read);
-	const size_t skip = sizeof MCP_KEY_RESOURCE - 1;
 	const bool restoring = listener->restoring;
 	struct ipc_session from;
-	struct ipc_key key;
 
 	listener->restoring = false;
 	if (reply->outcome == IPC_REJECTED) {
@@ -222,10 +234,7 @@ static void on_subscriptions(struct replica_request *a, const struct ipc_reply *
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &from) == ST_OK) {
 		if (restoring)
 			change_listener_restore(listener, from);
-		while (ipc_next_key(&from, &key))
-			notify_subscription(
-			    listener, (struct bytes_view){key.name.at + skip, key.name.len - skip},
-			    key.value);
+		notify_stored_subscriptions(listener, from);
 	}
 	forget_changed_uris(listener);
 }
@@ -292,6 +301,14 @@ static void collect_changed_uri(struct change_listener *listener, const char *up
 	if (buf_status(&target) == ST_OK)
 		(void)json_object_setn_new_nocheck(
 		    listener->changed_uris, (const char *)target.base, target.len, json_true());
+}
+
+void change_listener_invalidate_resources(struct change_listener *listener,
+                                          struct ipc_session session)
+{
+	collect_changed_uri(listener, NULL, NULL);
+	notify_stored_subscriptions(listener, session);
+	forget_changed_uris(listener);
 }
 
 /* --- List changes ---------------------------------------------------------------------------- */

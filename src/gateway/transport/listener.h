@@ -80,6 +80,11 @@ void change_listener_restore(struct change_listener *listener, struct ipc_sessio
 bool change_listener_is_current(const struct change_listener *listener,
                                 const struct sse_event_id *last_event);
 
+/* Tell the client that each resource to which its stored session subscribes may have changed.
+ * Updates are not stored, so it has missed any that occurred while it had no listener. */
+void change_listener_invalidate_resources(struct change_listener *listener,
+                                          struct ipc_session session);
+
 /* Queue notifications that the client's tools, prompts and resources may have changed. */
 void change_listener_invalidate_lists(struct change_listener *listener);
 

@@ -248,7 +248,6 @@ struct mcp_request {
 	bool target_unknown; /* see struct resolution */
 	bool target_denied;  /* by the access rules; acted on by PHASE_AUTHORIZE */
 	bool uses_lists;     /* see struct resolution */
-	bool for_app;        /* see struct resolution */
 	bool provisional;    /* wait for an upstream that is starting */
 
 	struct retained retained; /* charged by PHASE_LIMIT */

@@ -35,7 +35,6 @@ struct upstream_catalog {
 	json_t *omissions[MCP_GENERATIONS][CATALOG_KINDS]; /* why a list is incomplete; owned */
 	bool has_changed;                        /* since upstream_report_catalog() returned true */
 	struct buf uri_prefix;                   /* of its qualified URIs; NUL-terminated */
-	struct buf page_prefix;                  /* the same for the pages of its apps */
 	const struct catalog_entry *unlisted;    /* from upstream_unlisted_entry(); owned */
 	struct cached_overrides *override_cache; /* owned */
 	bool synced;                             /* see upstream_lists_are_synced() */
@@ -53,15 +52,14 @@ struct upstream_catalog {
 	uint64_t entry_hash;
 };
 
-static void init_qualifier(struct buf *prefix, const char *scheme, const char *name,
-                           const char *end)
+static void init_qualifier(struct buf *prefix, const char *name)
 {
 	buf_init(prefix, SIZE_MAX);
-	buf_printf(prefix, "%s", scheme);
+	buf_printf(prefix, CATALOG_URI_SCHEME);
 	for (const unsigned char *at = (const unsigned char *)name; *at != '\0'; at++)
 		buf_printf(prefix, isalnum(*at) || strchr("-._~", *at) != NULL ? "%c" : "%%%02X",
 		           *at);
-	buf_printf(prefix, "%s", end);
+	buf_u8(prefix, '/');
 	(void)buf_text(prefix);
 	json_require_memory(prefix);
 }
@@ -73,8 +71,7 @@ struct upstream_catalog *upstream_catalog_new(const char *name)
 	catalog->lists.stamps[MCP_GENERATION_SESSION] = json_object();
 	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
 		catalog->entries[gen] = catalog_new();
-	init_qualifier(&catalog->uri_prefix, CATALOG_URI_SCHEME, name, "/");
-	init_qualifier(&catalog->page_prefix, APPS_PAGE_SCHEME, name, APPS_QUALIFIER_END);
+	init_qualifier(&catalog->uri_prefix, name);
 	return catalog;
 }
 
@@ -94,7 +91,6 @@ void upstream_catalog_free(struct upstream_catalog *catalog)
 		catalog_free(catalog->entries[gen]);
 	}
 	buf_close(&catalog->uri_prefix);
-	buf_close(&catalog->page_prefix);
 	free(catalog);
 }
 
@@ -124,15 +120,6 @@ static json_t *listed_definitions(const struct catalog *entries, enum catalog_ki
 	return definitions;
 }
 
-static bool lists_page(const struct catalog *entries, enum catalog_kind kind)
-{
-	for (size_t i = 0; i < catalog_count(entries, kind); i++) {
-		if (apps_is_page(catalog_at(entries, kind, i)->name))
-			return true;
-	}
-	return false;
-}
-
 /* Clients are notified if the entries differ, which a list in another order does not cause. Returns
  * whether they were. */
 static bool replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list,
@@ -141,7 +128,6 @@ static bool replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 	struct catalog *entries = up->catalog->entries[generation];
 	json_t **notes = &up->catalog->notes[generation][kind];
 	const char *home = json_string_value(upstream_list(up, generation, kind)->home);
-	const bool listed_page = lists_page(entries, kind);
 	json_auto_t *before = listed_definitions(entries, kind);
 	json_auto_t *after = NULL;
 	json_t *item;
@@ -162,9 +148,6 @@ static bool replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 	if (json_equal(before, after) == 1)
 		return false;
 	notify_change(up, kind);
-	/* Whether the upstream has an app decides the visibility of tools (mcp/catalog_view.h). */
-	if (lists_page(entries, kind) != listed_page)
-		notify_change(up, CATALOG_TOOL);
 	return true;
 }
 
@@ -564,38 +547,19 @@ static bool allows_uri(const struct provider *provider, const char *uri)
 	return upstream_allows(((const struct upstream *)provider)->config, CATALOG_RESOURCE, uri);
 }
 
-static bool lists_tool(const struct upstream *up, enum mcp_generation generation, const char *name)
+bool upstream_set_merges_servers(const struct upstream_set *set, const char *endpoint)
 {
-	const json_t *tools = upstream_list(up, generation, CATALOG_TOOL)->items;
+	size_t n = 0;
 
-	for (size_t i = 0; i < json_array_size(tools); i++) {
-		const char *listed = json_opt_str(json_array_get(tools, i), "name");
-
-		if (listed != NULL && strcmp(listed, name) == 0)
+	for (enum catalog_kind kind = 0; endpoint == NULL && kind < CATALOG_KINDS; kind++) {
+		if (set->catalog != NULL && catalog_count(set->catalog, kind) > 0)
+			n = 1;
+	}
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
+		if (upstream_serves_endpoint(up, endpoint) && ++n > 1)
 			return true;
 	}
 	return false;
-}
-
-static bool hides_tool(const struct provider *provider, const char *name)
-{
-	const struct upstream *up = (const struct upstream *)provider;
-
-	return !upstream_allows(up->config, CATALOG_TOOL, name) &&
-	       (lists_tool(up, MCP_GENERATION_SESSION, name) ||
-	        lists_tool(up, MCP_GENERATION_SESSIONLESS, name));
-}
-
-/* A node's only upstream receives every URI that is not qualified. */
-struct page_qualifier upstream_page_qualifier(const struct upstream *up)
-{
-	const struct upstream_set *set = up->set;
-
-	return (struct page_qualifier){.prefix = (const char *)up->catalog->page_prefix.base,
-	                               .is_optional =
-	                                   set->upstreams.next == set->upstreams.prev &&
-	                                   catalog_count(set->catalog, CATALOG_RESOURCE) == 0 &&
-	                                   catalog_count(set->catalog, CATALOG_TEMPLATE) == 0};
 }
 
 static struct catalog_source source_of(struct upstream *up, bool merged)
@@ -605,8 +569,6 @@ static struct catalog_source source_of(struct upstream *up, bool merged)
 	return (struct catalog_source){.name = up->config->name,
 	                               .prefix = merged ? up->config->prefix : "",
 	                               .uri_prefix = merged ? upstream_uri_prefix(up) : NULL,
-	                               .pages = merged ? upstream_page_qualifier(up)
-	                                               : (struct page_qualifier){.prefix = NULL},
 	                               .catalog = up->catalog->entries[MCP_GENERATION_SESSION],
 	                               .unknown_kinds = unknown,
 	                               .starting = unknown != 0 && upstream_is_starting(up),
@@ -614,8 +576,7 @@ static struct catalog_source source_of(struct upstream *up, bool merged)
 	                               .serves_unlisted = up->catalog->has_resources,
 	                               .has_skills = up->catalog->has_skills,
 	                               .provider = &up->provider,
-	                               .allows_uri = allows_uri,
-	                               .hides_tool = hides_tool};
+	                               .allows_uri = allows_uri};
 }
 
 struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,
@@ -630,6 +591,7 @@ struct catalog_view upstream_set_view(const struct upstream_set *set, const stru
 
 	for (struct queue *pos = first; pos != head; pos = pos->next)
 		n += upstream_serves_endpoint(CONTAINER_OF(pos, struct upstream, link), endpoint);
+	view.hides_apps = set != NULL && merged && upstream_set_merges_servers(set, endpoint);
 	view.sources = xmalloc((n + 1) * sizeof *view.sources);
 	if (merged)
 		view.sources[view.n++] = (struct catalog_source){

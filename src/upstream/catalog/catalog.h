@@ -89,8 +89,6 @@ bool upstream_is_starting(const struct upstream *up);
 const struct catalog *upstream_entries(const struct upstream *up);
 /* Return the prefix of the upstream's qualified URIs (mcp/catalog_view.h), borrowed. */
 const char *upstream_uri_prefix(const struct upstream *up);
-/* Return how the upstream's page URIs are qualified. The prefix is borrowed. */
-struct page_qualifier upstream_page_qualifier(const struct upstream *up);
 
 /* Return the upstream's handshake result from any node: an object with "capabilities", "serverInfo"
  * and "instructions", each optional. The result is borrowed, and NULL until it is known. */
@@ -104,6 +102,10 @@ const json_t *upstream_handshake_for(const struct provider *provider,
 bool upstream_serves_endpoint(const struct upstream *up, const char *endpoint);
 /* Return the upstream's prefix on /mcp (NULL) or in a tool set, borrowed until the next reload. */
 const char *upstream_endpoint_prefix(const struct upstream *up, const char *endpoint);
+
+/* Return whether /mcp (NULL) or a tool set has several servers, and so offers no MCP Apps. The
+ * node's own catalog counts as one, unless it is empty. */
+bool upstream_set_merges_servers(const struct upstream_set *set, const char *endpoint);
 
 /* Return the sources of an endpoint, without overrides. For /mcp, they are the node's own catalog
  * and then all upstreams. A tool set has the same form, with only its upstreams and with

@@ -6,6 +6,7 @@
 
 #include "lib/base/json_text.h"
 #include "mcp/apps.h"
+#include "mcp/capabilities.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
 #include "mcp/skill.h"
@@ -22,8 +23,7 @@ struct link_rewriter {
 const char *upstream_unqualified_uri(const struct upstream *up, const struct call *call,
                                      const char *uri)
 {
-	const struct catalog_source source = {.uri_prefix = upstream_uri_prefix(up),
-	                                      .pages = upstream_page_qualifier(up)};
+	const struct catalog_source source = {.uri_prefix = upstream_uri_prefix(up)};
 
 	if (call->context.endpoint != NULL || uri == NULL)
 		return uri;
@@ -48,9 +48,7 @@ static const char *qualifier_of(struct link_rewriter *rewriter, const char *uri)
 		return "";
 	if (requested != NULL &&
 	    strcmp(requested + catalog_source_qualifier_length(source, requested), uri) == 0)
-		return apps_is_page(requested) ? source->pages.prefix : source->uri_prefix;
-	if (apps_is_page(uri))
-		return apps_page_prefix(&source->pages, uri);
+		return source->uri_prefix;
 	if (is_external(rewriter, uri) &&
 	    catalog_view_find(&rewriter->view, CATALOG_RESOURCE, uri).entry == NULL)
 		return "";
@@ -73,25 +71,41 @@ static void rewrite_uri(struct link_rewriter *rewriter, json_t *object)
 	rewriter->changed = true;
 }
 
+static bool names_page(const json_t *object)
+{
+	const char *uri = json_opt_str(object, "uri");
+
+	return uri != NULL && apps_is_page(uri);
+}
+
 /* Return a new reference to result, with the links and embedded resources in its array `key`
- * rewritten. */
+ * rewritten. Some hosts display an embedded page, so those are removed like the links to one. */
 static json_t *rewrite_items(struct link_rewriter *rewriter, json_t *result, const char *key)
 {
 	const bool messages = strcmp(key, "messages") == 0;
+	/* The entry node has decided whether its endpoint may read a page. */
+	const bool removes_pages = rewriter->view.hides_apps && rewriter->requested == NULL;
 	json_auto_t *opaque = payload_member(result, key);
-	json_t *items = payload_expand(opaque, messages ? 4 : 3);
+	json_auto_t *items = payload_expand(opaque, messages ? 4 : 3);
+	json_t *kept = json_array();
 	json_t *item;
 	size_t i;
 
 	json_array_foreach (items, i, item) {
 		json_t *block = messages ? json_object_get(item, "content") : item;
+		json_t *resource = json_object_get(block, "resource");
 
+		if (removes_pages && (names_page(block) || names_page(resource))) {
+			rewriter->changed = true;
+			continue;
+		}
 		rewrite_uri(rewriter, block);
-		rewrite_uri(rewriter, json_object_get(block, "resource"));
+		rewrite_uri(rewriter, resource);
+		(void)json_array_append(kept, item);
 	}
 	if (rewriter->changed)
-		return payload_patched(result, json_pack("{s:o}", key, items));
-	json_decref(items);
+		return payload_patched(result, json_pack("{s:o}", key, kept));
+	json_decref(kept);
 	return json_incref(result);
 }
 
@@ -118,9 +132,9 @@ static bool contains(struct bytes_view text, const char *needle)
 static bool may_need_qualifiers(const struct upstream *up, const struct call *call,
                                 const char *requested, struct bytes_view text)
 {
-	if (upstream_page_qualifier(up).is_optional &&
-	    upstream_unqualified_uri(up, call, requested) == requested &&
-	    !contains(text, APPS_QUALIFIER_END))
+	/* A node's only server receives every URI that is not qualified. */
+	if (!upstream_set_merges_servers(up->set, NULL) &&
+	    upstream_unqualified_uri(up, call, requested) == requested)
 		return false;
 	return contains(text, "\"uri\"") || contains(text, "\\u006") || contains(text, "\\u007");
 }
@@ -170,22 +184,27 @@ static json_t *qualify_content(const struct upstream *up, const struct overrides
 	return result;
 }
 
+/* The server may have left the output to its page. */
+static json_t *without_page(const struct call *call, json_t *result)
+{
+	json_auto_t *readable = result != NULL && call->entry->has_app
+	                            ? capabilities_add_text_content(result)
+	                            : json_incref(result);
+	json_auto_t *patch = apps_remove_links(readable);
+
+	return json_object_size(patch) == 0 ? json_incref(readable)
+	                                    : payload_patched(readable, json_incref(patch));
+}
+
+/* A call does not say whether it came through a tool set, so all of them are treated like /mcp. */
 json_t *upstream_qualify_links(const struct upstream *up, const struct overrides *overrides,
                                const struct call *call, json_t *result)
 {
-	const struct page_qualifier pages = upstream_page_qualifier(up);
-	json_t *content;
-	json_t *patch;
+	json_auto_t *content = NULL;
 
 	if (call->context.endpoint != NULL)
 		return json_incref(result);
 	content = qualify_content(up, overrides, call, result);
-	patch = apps_qualify_links(&pages, content);
-	if (patch != NULL && json_object_size(patch) == 0) {
-		json_decref(patch);
-		return content;
-	}
-	result = payload_patched(content, patch);
-	json_decref(content);
-	return result;
+	return upstream_set_merges_servers(up->set, NULL) ? without_page(call, content)
+	                                                  : json_incref(content);
 }

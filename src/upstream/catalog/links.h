@@ -11,7 +11,8 @@ struct overrides;
 struct upstream;
 
 /* Return a new reference to the opaque result of a call, in which every resource URI leads back to
- * the upstream. overrides are those of the caller. Returns NULL if it cannot be patched. */
+ * the upstream. If the node merges several servers, the pages of MCP Apps are removed from it.
+ * overrides are those of the caller. Returns NULL if it cannot be patched. */
 json_t *upstream_qualify_links(const struct upstream *up, const struct overrides *overrides,
                                const struct call *call, json_t *result);
 

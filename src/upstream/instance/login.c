@@ -60,6 +60,17 @@ static void publish_placeholder(struct upstream *up)
 	upstream_lists_close(&update);
 }
 
+/* An entry with "oauth" starts with an empty challenge, and may receive the real one later. */
+static bool has_unpublished_challenge(const struct upstream *up)
+{
+	const json_t *published = upstream_lists(up)->login;
+	const json_t *known = known_challenge(up);
+
+	if (!json_is_string(published))
+		return json_is_string(known);
+	return json_string_length(published) == 0 && json_string_length(known) > 0;
+}
+
 void login_tick(struct upstream *up)
 {
 	if (!may_ask_for_login(up))
@@ -71,7 +82,7 @@ void login_tick(struct upstream *up)
 		return;
 	if (known_tools(up)->state != LIST_PRESENT)
 		publish_placeholder(up);
-	if (json_is_string(known_challenge(up)) && !json_is_string(upstream_lists(up)->login))
+	if (has_unpublished_challenge(up))
 		(void)upstream_update_lists(up,
 		                            &(struct upstream_lists){.login = known_challenge(up)});
 }

@@ -225,40 +225,29 @@ TEST(overlapping_templates_are_qualified)
 	catalog_free(two);
 }
 
-TEST(apps_wait_for_upstreams_that_are_starting)
+TEST(pages_need_a_view_of_one_server)
 {
 	char reason[SCHEMA_REASON_MAX];
-	struct catalog *app = catalog_of(CATALOG_RESOURCE, "ui://page");
+	struct catalog *app = catalog_of(CATALOG_RESOURCE, "ui://page doc://text");
 	struct catalog *empty = catalog_of(CATALOG_RESOURCE, "");
-	struct catalog_source sources[] = {{.name = "app",
-	                                    .prefix = "app_",
-	                                    .pages = {.prefix = "ui://app.erlmcp/"},
-	                                    .catalog = app},
-	                                   {.name = "late",
-	                                    .prefix = "late_",
-	                                    .pages = {.prefix = "ui://late.erlmcp/"},
-	                                    .catalog = empty,
-	                                    .unknown_kinds = 1U << CATALOG_TOOL,
-	                                    .starting = true}};
+	struct catalog_source sources[] = {
+	    {.prefix = "", .catalog = empty},
+	    {.name = "app", .prefix = "app_", .uri_prefix = "erlmcp://app/", .catalog = app}};
 	struct catalog_view view = {.sources = sources, .n = 2, .budget = CATALOG_MESSAGE_BUDGET};
 
 	assert_int_equal(add_entry(app, CATALOG_TOOL,
 	                           "{\"name\":\"tick\",\"inputSchema\":{\"type\":\"object\"}}",
 	                           reason),
 	                 ST_OK);
-	assert_true(catalog_view_find(&view, CATALOG_TOOL, "tick").provisional);
-	assert_true(catalog_view_find(&view, CATALOG_RESOURCE, "ui://page").provisional);
-	assert_false(catalog_view_find(&view, CATALOG_TOOL, "app_tick").provisional);
-	sources[1].starting = false;
-	assert_false(catalog_view_find(&view, CATALOG_TOOL, "tick").provisional);
 	assert_string_equal(owner_of(&view, CATALOG_TOOL, "tick"), "app");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "ui://page"), "app");
 
-	assert_string_equal(apps_page_prefix(&sources[0].pages, "ui://page"), "ui://app.erlmcp/");
-
-	sources[0].pages.is_optional = true;
-	assert_string_equal(apps_page_prefix(&sources[0].pages, "ui://page/x.erlmcp/"), "");
-	assert_string_equal(apps_page_prefix(&sources[0].pages, "UI://x.erlmcp/y"),
-	                    "ui://app.erlmcp/");
+	view.hides_apps = true;
+	assert_string_equal(owner_of(&view, CATALOG_TOOL, "tick"), "none");
+	assert_string_equal(owner_of(&view, CATALOG_TOOL, "app_tick"), "app");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "ui://page"), "none");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "erlmcp://app/UI://page"), "none");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "doc://text"), "app");
 	catalog_free(app);
 	catalog_free(empty);
 }
