@@ -9,6 +9,7 @@
 #include "auth/identity/allow_list.h"
 #include "auth/identity/caller.h"
 #include "gateway/access/rule_fit.h"
+#include "gateway/access/trimmed_rules.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
@@ -302,8 +303,9 @@ static bool compute_digest(struct access_rules *rules)
 }
 
 /* The result must not be used if there are errors. */
-static struct access_rules *parse_file(json_t *file, struct error_list *errors)
+static struct access_rules *parse_file(json_t *written, struct error_list *errors)
 {
+	json_auto_t *file = trimmed_rules(written, NULL);
 	const json_t *list = json_object_get(file, "rules");
 	const size_t n = json_array_size(list) <= ACCESS_RULES_MAX ? json_array_size(list) : 0;
 	struct access_rules *rules = xcalloc(1, size_with_rules(n));

@@ -62,7 +62,7 @@ void access_rules_free(struct access_rules *rules);
  * white space, comments or the order of keys. */
 const uint8_t *access_rules_digest(const struct access_rules *rules);
 
-/* Return the borrowed document from which the rules were parsed. */
+/* Return the borrowed document from which the rules were parsed, after trimmed_rules(). */
 const json_t *access_rules_document(const struct access_rules *rules);
 
 /* Return whether the rule with this 0-based index, which must exist, is for the caller. */

@@ -302,8 +302,8 @@ TEST(invalid_files_are_explained)
 	    {"{'rules': [], 'signIn': 'user:a'}", "\"signIn\" must be"},
 	    {"{'rules': [], 'signIn': ['user:a', 7]}", "\"signIn\" must be"},
 	    {"{'rules': [], 'signIn': ['domain:*']}", "\"signIn\" must be"},
-	    {"{'rules': [], 'signIn': ['user: a']}", "\"signIn\" must be"},
-	    {"{'rules': [], 'signIn': ['group:a ']}", "\"signIn\" must be"},
+	    {"{'rules': [], 'signIn': ['user: ']}", "\"signIn\" must be"},
+	    {"{'rules': [], 'signIn': ['domain:a b']}", "\"signIn\" must be"},
 	};
 	json_auto_t *rule = load("", "{'users': ['a'], 'upstreams': ['*']}");
 	json_t *too_many = json_array();
