@@ -47,6 +47,7 @@ RELATED = {
     "../troubleshooting/diagnosing.md": "bug-report",
     "../troubleshooting/incidents.md": "doctor|timeline|explain",
     "../troubleshooting/incidents.md#reading-the-output-of-an-upstream": "logs",
+    "sandbox.md#finding-and-clearing-homes": "home .*",
     "api.md#functions": "rpc|functions",
     "command-details.md": "serve|start|config",
     "command-details.md#cluster-status": "cluster status",

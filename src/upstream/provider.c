@@ -79,7 +79,8 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 	    up->config->scope == UPSTREAM_SCOPE_CLUSTER ? NULL : upstream_assign_instance(up, key);
 
 	if (inst != NULL)
-		inst->home_lost = state_lost && up->config->sandbox != NULL;
+		inst->file_loss =
+		    state_lost && up->config->sandbox != NULL ? FILES_MAY_BE_ABSENT : FILES_KEPT;
 	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER) {
 		if (state_lost && up->config->sandbox != NULL)
 			state_loss_record_move(up);

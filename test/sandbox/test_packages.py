@@ -112,9 +112,7 @@ def test_one_installation_for_all_users(registry):
             alice.call("a_run", code="result = __import__('sys').argv[1:], os.environ['TOKEN']")
             == "ok (['--flag'], 'hush-alice')"
         )
-        assert (
-            alice.call("a_run", code="result = os.listdir(os.environ['HOME'])") == "ok ['listed']"
-        )
+        assert alice.call("a_run", code="result = os.listdir(os.environ['HOME'])") == "ok []"
         assert "npm" not in alice.call(
             "a_run", code="result = open(f'/proc/{os.getppid()}/comm').read()"
         )

@@ -222,7 +222,7 @@ for _ in range(40): socket.send_fds(os.held[0], [b'x'], [2] * 250)"""
 
 
 def test_disk_quota():
-    """a user who fills the disk of the homes is stopped, and the space is freed"""
+    """a user who fills the disk of the homes is stopped, and loses caches but no other files"""
     with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
         homes = pathlib.Path(lab.directory, "homes")
         homes.mkdir()
@@ -254,8 +254,11 @@ def test_disk_quota():
         allocate = "file = open('big', 'w'); result = ctypes.CDLL(None).fallocate(file.fileno(), 0, *map(ctypes.c_long, (0, 1)))"
         assert alice.call("a_run", code=allocate) == "ok -1"
         for number, code in enumerate([FILL, HOLD, BURY, HIDE, SCATTER, PIN]):
+            code = "open('kept', 'w'); os.mkdir('.cache'); os.chdir('.cache')\n" + code
             assert "exceeded the disk quota" in until_killed(node, f"user{number}", code), code
             wait_until(is_freed, 30, "the space is freed")
+        seen = pathlib.Path(f"/proc/{node.pid()}/root{homes}")
+        assert len(list(seen.glob("*/*/kept"))) == 6
         # Alice now holds more than the reserve, and soon more than is free.
         alice.call("a_run", code="open('more', 'wb').write(bytes(7 << 19))")
         for number, code in enumerate([SMUGGLE, MAP]):
@@ -281,6 +284,37 @@ def test_disk_quota():
                 os.posix_fallocate(foreign.fileno(), 0, usage.f_bavail * usage.f_frsize - kept)
             wait_until(lambda: not os.path.exists(f"/proc/{pid}"), 30, "a bystander is stopped")
         assert lab.log.grep("a: killed because .* almost out of space")
+
+
+def test_files_over_the_disk_quota():
+    """files over the quota are kept and leave room for the log, and their server waits for the operator"""
+    with sandboxed(lambda top: {"a": hostile(top)}) as lab:
+        disk = pathlib.Path(lab.directory, "disk")
+        disk.mkdir()
+        node = lab.nodes[0]
+        node.data = str(disk / "data")
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m", "none", disk], check=True)
+        try:
+            lab.serve("a")
+            alice = team.User(node, "alice")
+            fill = FILL.replace("200", "400") + "; __import__('time').sleep(0.01)"
+            assert "exceeded the disk quota" in until_killed(node, "alice", fill)
+            assert shutil.disk_usage(disk).free > 80 << 20
+            (home,) = json.loads(node.admin("home", "list", "alice", "--json").text)
+            assert home["status"] == "over quota"
+            assert home["bytes"] > 100 << 20
+            assert "ok" not in alice.initialize().call("a_run", code="pass").split()
+            assert team.User(node, "bob").initialize().call("a_run", code="pass") == "ok "
+            wait_until(
+                lambda: node.admin("home", "clear", home["id"], code=None).returncode == 0,
+                30,
+                "the home is deleted",
+            )
+            again = team.User(node, "alice", alice.key).initialize()
+            assert again.call("a_run", code="result = 'fill0' in os.listdir()") == "ok False"
+        finally:
+            node.kill9()
+            subprocess.run(["umount", "--lazy", disk], check=True)
 
 
 def test_missing_grants_are_explained():

@@ -386,10 +386,10 @@ def test_block_stops_processes():
         key = team.create_key(first, "bob")
         sessions = [team.User(node, "bob", key).initialize() for node in lab.nodes]
         alice = team.User(first, "alice").initialize()
+        # Any other file would bring all of the sessions to one node.
+        cache = "os.mkdir('.cache'); open('.cache/kept', 'w');"
         for session in sessions:
-            assert run(session, "box", "open('kept', 'w');" + STUBBORN.format("of-bob")).startswith(
-                "ok"
-            )
+            assert run(session, "box", cache + STUBBORN.format("of-bob")).startswith("ok")
         bob = next(session for session in sessions if session.node is first)
         run(bob, "common", STUBBORN.format("spared"))
         run(alice, "box", STUBBORN.format("spared"))
@@ -422,7 +422,7 @@ def test_block_stops_processes():
         )
         assert len(processes("spared", lab)) == 2
         first.admin("user", "unblock", "bob")
-        assert run(team.User(first, "bob", key).initialize(), "box", "open('kept')") == "ok "
+        assert run(team.User(first, "bob", key).initialize(), "box", "open('.cache/kept')") == "ok "
 
 
 def test_block_stops_an_instance_without_calls():

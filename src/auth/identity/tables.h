@@ -23,6 +23,15 @@ struct table_request *table_request_unless_blocked(struct table_request *request
  * remove`. */
 bool block_is_removal(const struct table_row *row);
 
+/* Return a new array with the principals of a user whom such a row removes, or NULL for any other
+ * row. Their home directories from before its "created_ms" are to be deleted. */
+json_t *block_removed_principals(const struct table_row *row);
+
+/* removals_table keeps that record after the block is lifted, for nodes that were down. It maps
+ * each of the principals to a JSON object with the "created_ms". A row expires after
+ * REMOVAL_KEPT_MS. */
+#define REMOVAL_KEPT_MS (365 * 86400000LL)
+
 /* browser_sessions_table maps the name of a user to the record of their browser sessions
  * (auth/identity/browser_session.h). Deleting the row signs the user out everywhere. */
 

@@ -138,7 +138,7 @@ void auth_note_use(const struct authentication *a)
 	const struct user_identity *identity = &a->caller.identity;
 	struct auth_state *s = a->gateway->auth;
 
-	last_use_note(&s->uses, identity->user, is_from_jwt(identity) ? identity : NULL);
+	last_use_note(&s->uses, identity->user, is_from_jwt(identity) ? &a->caller : NULL);
 	if (has_expiring_key(a->gateway, identity))
 		last_use_note(&s->key_uses, identity->key_id, NULL);
 }

@@ -34,6 +34,12 @@ static bool drop_claims(json_t *use)
 	return json_object_del(use, "jwt_scopes") == 0 || had_groups;
 }
 
+/* Returns false if the row cannot be made smaller. */
+static bool shrink(json_t *use)
+{
+	return drop_claims(use) || json_object_del(use, "jwt_principal") == 0;
+}
+
 static void write_next(struct last_use *uses);
 
 static void on_written(struct replica_request *write, const struct ipc_reply *reply)
@@ -44,7 +50,7 @@ static void on_written(struct replica_request *write, const struct ipc_reply *re
 
 	if (st != ST_OK && st != ST_REFUSED && st != ST_LIMIT && st != ST_INVALID)
 		return;
-	if (st != ST_LIMIT || !drop_claims(json_object_iter_value(json_object_iter(uses->pending))))
+	if (st != ST_LIMIT || !shrink(json_object_iter_value(json_object_iter(uses->pending))))
 		(void)json_object_del(uses->pending,
 		                      json_object_iter_key(json_object_iter(uses->pending)));
 	write_next(uses);
@@ -83,22 +89,23 @@ void last_use_tick(struct last_use *uses)
 	write_next(uses);
 }
 
-static json_t *describe_use(const struct user_identity *jwt, json_int_t now_ms)
+static json_t *describe_use(const struct caller *jwt, json_int_t now_ms)
 {
 	json_t *use;
 	size_t len;
 
 	if (jwt == NULL)
 		return json_pack("{s:I}", "used_ms", now_ms);
-	use = json_pack("{s:I, s:b, s:O*, s:O*}", "used_ms", now_ms, "jwt", true, "jwt_groups",
-	                jwt->groups, "jwt_scopes", jwt->scopes);
+	use = json_pack("{s:I, s:b, s:s*, s:O*, s:O*}", "used_ms", now_ms, "jwt", true,
+	                "jwt_principal", jwt->principal, "jwt_groups", jwt->identity.groups,
+	                "jwt_scopes", jwt->identity.scopes);
 	len = json_dumpb(use, NULL, 0, JSON_COMPACT);
 	if (len == 0 || len > ROW_MAX)
 		(void)drop_claims(use);
 	return use;
 }
 
-void last_use_note(struct last_use *uses, const char *name, const struct user_identity *jwt)
+void last_use_note(struct last_use *uses, const char *name, const struct caller *jwt)
 {
 	if (frontend_now_us(uses->frontend) - uses->noted_us >= INTERVAL_US) {
 		uses->noted_us = frontend_now_us(uses->frontend);

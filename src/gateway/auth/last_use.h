@@ -3,7 +3,7 @@
 #ifndef GATEWAY_AUTH_LAST_USE_H
 #define GATEWAY_AUTH_LAST_USE_H
 
-#include "auth/identity/user.h"
+#include "auth/identity/caller.h"
 #include "gateway/frontend/frontend.h"
 #include "lib/base/json.h"
 
@@ -27,10 +27,10 @@ void last_use_init(struct last_use *uses, struct frontend *frontend, const struc
 /* Free the writer's memory, and drop its pending rows. */
 void last_use_close(struct last_use *uses);
 
-/* Record a valid credential under name, which is its user or its key's ID. jwt is its identity if
+/* Record a valid credential under name, which is its user or its key's ID. jwt is its caller if
  * it is a JWT, or else NULL. Nothing else stores the claims of a JWT, so the row then also has
- * "jwt": true and, if they fit, "jwt_groups" and "jwt_scopes". */
-void last_use_note(struct last_use *uses, const char *name, const struct user_identity *jwt);
+ * "jwt": true and, if they fit, "jwt_principal", "jwt_groups" and "jwt_scopes". */
+void last_use_note(struct last_use *uses, const char *name, const struct caller *jwt);
 
 /* Write the next pending row. After a burst, as when the clients of a failed node arrive, only one
  * is written per tick. */

@@ -23,15 +23,20 @@
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "upstream/catalog.h"
+#include "upstream/homes.h"
 #include "upstream/upstream.h"
 
 static struct placement_key placement_key_of(const struct gateway_call *call)
 {
-	return (struct placement_key){.provider = call->invocation.entry->provider,
-	                              .session = call->session,
-	                              .affinity =
-	                                  gateway_affinity_key(call->invocation.entry->provider,
-	                                                       &call->session, call->principal)};
+	struct provider *provider = call->invocation.entry->provider;
+	struct placement_key key = {
+	    .provider = provider,
+	    .session = call->session,
+	    .affinity = gateway_affinity_key(provider, &call->session, call->principal)};
+
+	if (key.affinity.is_principal && upstream_has_homes(provider))
+		placement_key_set_principal(&key, call_context_get(call->request).caller.principal);
+	return key;
 }
 
 bool gateway_call_is_cluster_wide(const struct gateway_call *call)

@@ -70,11 +70,13 @@ struct subscription_batch {
 static void batch_send(struct gateway *gw, struct subscription_batch *batch,
                        const struct subscription_request *request)
 {
-	const struct placement_key key = {
-	    batch->upstream, request->session,
-	    gateway_affinity_key(batch->upstream, &request->session,
-	                         gateway_principal_digest(gw, request->principal))};
+	struct placement_key key = {
+	    .provider = batch->upstream,
+	    .session = request->session,
+	    .affinity = gateway_affinity_key(batch->upstream, &request->session,
+	                                     gateway_principal_digest(gw, request->principal))};
 
+	placement_key_set_principal(&key, request->principal);
 	if (buf_status(&batch->list) != ST_OK)
 		request->notices->st = ST_NOMEM;
 	else if (batch->list.len > 0)

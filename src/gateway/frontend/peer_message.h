@@ -16,6 +16,7 @@ enum peer_handler {
 	PEER_HANDLER_CALL,          /* gateway/call/forwarded.h */
 	PEER_HANDLER_ADVERTISEMENT, /* gateway/placement/policy.c */
 	PEER_HANDLER_ASSIGNMENT,    /* gateway/placement/placement.c */
+	PEER_HANDLER_HOME,          /* gateway/placement/home_search.c */
 	PEER_HANDLER_CHANGE,        /* gateway/revision/change.c */
 	PEER_HANDLER_FILES,         /* gateway/revision/files.c */
 	PEER_HANDLER_FAILURES,      /* node/feature/account/failure_search.c */
@@ -38,6 +39,9 @@ enum peer_handler {
 	X(FORWARD_CANCELED, 'x', CALL)                 \
 	X(PLACEMENT_ADVERTISEMENT, 'P', ADVERTISEMENT) \
 	X(PLACEMENT_ASSIGNMENT, 'A', ASSIGNMENT)       \
+	X(HOME_QUERY, 'H', HOME)                       \
+	X(HOME_ANSWER, 'h', HOME)                      \
+	X(HOME_CLAIM, 'C', HOME)                       \
 	X(REVISION_CHANGE_MESSAGE, 'T', CHANGE)        \
 	X(FILES_REPORT, 'F', FILES)                    \
 	X(FILES_SERVERS_DIGEST, 'V', FILES)            \

@@ -44,9 +44,10 @@ struct peer {
 struct placement_policy {
 	struct frontend *frontend;
 	enum acceptance accepting;
-	struct buf list;      /* this node's upstreams, as advertised */
-	struct buf next_list; /* being collected for the next tick */
-	uint64_t version;     /* incremented when accepting or list changes */
+	struct buf list;         /* this node's upstreams, as advertised */
+	struct buf next_list;    /* being collected for the next tick */
+	uint64_t version;        /* incremented when accepting or list changes */
+	uint64_t advertisements; /* received */
 	struct peer peers[PEERS_MAX];
 	size_t next_victim; /* index of the next entry to consider for reuse */
 };
@@ -216,6 +217,7 @@ void placement_policy_receive(struct placement_policy *policy, uint64_t from,
 
 	if (message.len < HEADER_BYTES)
 		return;
+	policy->advertisements++;
 	peer = get_or_create_peer(policy, from);
 	peer->accepting = message.at[1] <= ACCEPTS_READS ? message.at[1] : ACCEPTS_NONE;
 	buf_reset(&peer->list);
@@ -314,6 +316,19 @@ uint64_t placement_policy_choose(struct placement_policy *policy, const struct p
 		return self;
 	advertise_capacity(policy, name_of(provider), (uint8_t)capacity);
 	return other;
+}
+
+bool placement_policy_can_start(const struct placement_policy *policy,
+                                const struct provider *provider)
+{
+	return policy->accepting != ACCEPTS_NONE &&
+	       rank_of(upstream_get_capacity(provider), local_acceptance(policy)) <=
+	           RANK_WOULD_EVICT;
+}
+
+uint64_t placement_policy_count_advertisements(const struct placement_policy *policy)
+{
+	return policy->advertisements;
 }
 
 bool placement_policy_should_move(const struct placement_policy *policy,

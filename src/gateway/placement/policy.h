@@ -60,6 +60,14 @@ void placement_policy_on_reset(struct placement_policy *policy, uint64_t process
 uint64_t placement_policy_choose(struct placement_policy *policy, const struct provider *provider,
                                  uint64_t avoid);
 
+/* Return whether this node would take a new instance of provider without reservation, even if it
+ * had to stop an idle one. */
+bool placement_policy_can_start(const struct placement_policy *policy,
+                                const struct provider *provider);
+
+/* Return the number of advertisements received, which grows whenever a peer's capacity changes. */
+uint64_t placement_policy_count_advertisements(const struct placement_policy *policy);
+
 /* Return true if this node has no room for an instance of provider or fails to start it, and
  * another node is better suited. */
 bool placement_policy_should_move(const struct placement_policy *policy,

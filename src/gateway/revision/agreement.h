@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "gateway/frontend/members.h"
 #include "gateway/revision/store.h"
 #include "lib/base/buf.h"
 #include "replication/cluster/cluster.h"
@@ -23,14 +24,6 @@ struct files_report {
 	char node[NODE_NAME_MAX];
 	uint64_t digests[REVISION_PARTS];
 	uint8_t states[REVISION_PARTS]; /* enum file_state */
-};
-
-/* The cluster's ID, and its members sorted by name. */
-struct member_names {
-	uint64_t cluster_id;
-	size_t n;
-	size_t self; /* the position of this node */
-	char names[MEMBERS_MAX][NODE_NAME_MAX];
 };
 
 /* What another node process has sent. Times are monotonic. */

@@ -13,6 +13,7 @@
 	X(secrets)              \
 	X(grants)               \
 	X(keys)                 \
+	X(homes)                \
 	X(sign_in)              \
 	X(resource_server)      \
 	X(authorization_server) \

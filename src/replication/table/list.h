@@ -9,6 +9,7 @@
 #define TABLE_MAP(X)                         \
 	X(api_keys, 25000, 11 << 20)         \
 	X(blocked_users, 10000, 4 << 20)     \
+	X(removals, 2000, 160 << 10)         \
 	X(browser_sessions, 10000, 6 << 20)  \
 	X(provider_users, 10000, 8 << 20)    \
 	X(last_use, 20000, 2 << 20)          \

@@ -62,15 +62,39 @@ bool state_loss_is_pending(const struct instance *inst, const struct call *call)
 	return state_loss_is_news(inst, call) || count_reminders(inst, call) > 0;
 }
 
+void state_loss_record_absent_files(struct instance *inst)
+{
+	if (inst->file_loss != FILES_ABSENT_FROM_START)
+		inst->file_loss = inst->state_lost ? FILES_ABSENT : FILES_ABSENT_FROM_START;
+	inst->state_lost = true;
+}
+
+void state_loss_record_present_files(struct instance *inst)
+{
+	if (inst->file_loss == FILES_ABSENT_FROM_START)
+		inst->state_lost = false;
+	if (inst->file_loss != FILES_KEPT)
+		inst->file_loss = inst->state_lost ? FILES_FOUND : FILES_KEPT;
+}
+
+#define ABSENT_FILES                                                                              \
+	"runs on another node than before, so the files in its home directory stayed behind and " \
+	"are absent until it can return. Files that it writes here will not be added to them."
+
 static const char *describe_files(const struct instance *inst)
 {
 	const struct upstream *up = inst->upstream;
 
-	if (!inst->home_lost && up->move_reminders == NULL)
+	if (inst->file_loss == FILES_KEPT && up->move_reminders == NULL)
 		return "";
+	if (inst->file_loss == FILES_ABSENT)
+		return " It " ABSENT_FILES;
 	if (json_array_size(json_object_get(up->config->sandbox, "write")) > 0)
 		return " If it has moved to another node, its files stayed behind, except those on "
 		       "shared storage.";
+	if (inst->file_loss == FILES_FOUND)
+		return " It has its original home directory, without any files that it wrote on "
+		       "another node.";
 	return " If it has moved to another node, the files in its home directory stayed behind.";
 }
 
@@ -83,6 +107,12 @@ void state_loss_describe(const struct instance *inst, const struct call *call,
 	const bool is_news = state_loss_is_news(inst, call);
 	const struct upstream *up = inst->upstream;
 
+	if (inst->file_loss == FILES_ABSENT_FROM_START) {
+		(void)snprintf(ret, STATE_LOSS_NOTE_MAX,
+		               "Note: the server \"%.128s\" " ABSENT_FILES "%s", up->config->name,
+		               is_news ? "" : reminder);
+		return;
+	}
 	/* This may be the caller's first call, the same node, or even the first process. */
 	if (state_loss_is_advisory(inst)) {
 		const int64_t age_ms = upstream_set_now_ms(up->set) - up->placed_at_ms;
@@ -121,5 +151,6 @@ void state_loss_mark_sent(struct instance *inst, const struct call *call, bool m
 	}
 	inst->reminders = (uint8_t)reminders;
 	inst->state_lost = false;
-	inst->home_lost = inst->home_lost && inst->reminders > 0;
+	if (inst->reminders == 0)
+		inst->file_loss = FILES_KEPT;
 }

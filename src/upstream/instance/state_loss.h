@@ -12,7 +12,7 @@ struct call;
 struct instance;
 struct upstream;
 
-enum { STATE_LOSS_NOTE_MAX = 512 }; /* bytes */
+enum { STATE_LOSS_NOTE_MAX = 640 }; /* bytes */
 
 /* Record that a cluster-wide instance may have left its files on another node. All principals share
  * those files, so each of them gets the note once. up->move_reminders maps those who have had it to
@@ -23,6 +23,12 @@ void state_loss_expire_move(struct upstream *up, int64_t now_ms);
 /* Return whether the note is about such a move. Its reader may have lost nothing, so it must
  * never make a call fail. */
 bool state_loss_is_advisory(const struct instance *inst);
+
+/* Record that the files of an assigned instance's user are on another node. That calls for a note
+ * even if no state was lost. */
+void state_loss_record_absent_files(struct instance *inst);
+/* Record that they are on this node, which changes the text of a pending note. */
+void state_loss_record_present_files(struct instance *inst);
 
 /* Return whether the caller has yet to get the note for the first time. */
 bool state_loss_is_news(const struct instance *inst, const struct call *call);

@@ -9,9 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <openssl/evp.h>
-
 #include "lib/base/alloc.h"
+#include "lib/base/json_text.h"
 #include "lib/base/principal.h"
 #include "lib/base/text.h"
 #include "lib/os/path_io.h"
@@ -22,14 +21,13 @@
 #include "upstream/process/cgroup_tree.h"
 #include "upstream/process/container.h"
 #include "upstream/process/disk_quota.h"
+#include "upstream/process/homes.h"
 #include "upstream/process/hung_paths.h"
 #include "upstream/process/pool.h"
 #include "upstream/sandbox/cgroup.h"
 #include "upstream/sandbox/sandbox.h"
 
 enum {
-	HOME_ID_BYTES = 12, /* of the hash */
-	HOME_ID_SIZE = 2 * HOME_ID_BYTES + 1,
 	SWEEP_INTERVAL_MS = 3600 * 1000,
 	SWEEP_TIMEOUT_MS = 300 * 1000,
 };
@@ -42,6 +40,7 @@ struct confinement {
 	int64_t next_sweep_ms;
 	bool is_sweep_requested; /* even if no upstream in service has a sandbox */
 	struct disk_quota disk_quota;
+	struct homes homes;
 	struct hung_paths hung_paths;
 };
 
@@ -55,6 +54,7 @@ void confinement_free(struct confinement *confinement)
 	if (confinement == NULL)
 		return;
 	json_decref(confinement->secret_paths);
+	homes_close(&confinement->homes);
 	hung_paths_close(&confinement->hung_paths);
 	free(confinement);
 }
@@ -70,6 +70,11 @@ enum status confinement_protect_secrets(struct confinement *confinement,
 const json_t *confinement_secret_files(const struct confinement *confinement)
 {
 	return confinement->secret_paths;
+}
+
+struct homes *confinement_homes(const struct upstream_set *set)
+{
+	return &(set->served != NULL ? set->served : set)->confinement->homes;
 }
 
 /* --- Policy ---------------------------------------------------------------------------------- */
@@ -112,20 +117,11 @@ static void begin_policy(struct buf *policy, const struct upstream_set *set)
 		add_number(policy, SANDBOX_CLUSTER, SUBPROCESS_EXTRA_FD);
 }
 
-/* The directory is part of the hash because IDs also appear in /tmp, which nodes may share. */
 static void compute_id(struct buf *policy, const struct upstream *up, const char *kind,
                        struct bytes_view owner, char ret[HOME_ID_SIZE])
 {
-	unsigned char hash[EVP_MAX_MD_SIZE] = {0};
-	AUTO_BUF key = buf_with_limit(SIZE_MAX);
-
-	buf_printf(&key, "%s\n%zu:%s%s\n", up->set->options.sandbox.homes, strlen(up->config->name),
-	           up->config->name, kind);
-	buf_bytes(&key, owner.at, owner.len);
-	if (buf_status(&key) != ST_OK ||
-	    EVP_Digest(key.base, key.len, hash, NULL, EVP_sha256(), NULL) != 1)
+	if (!homes_compute_id(confinement_homes(up->set), up, kind, owner, ret))
 		policy->st = ST_NOMEM;
-	hex_encode(hash, HOME_ID_BYTES, ret);
 }
 
 static void add_home_id(struct buf *policy, const struct upstream *up, const char *kind,
@@ -161,10 +157,24 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 		return;
 	}
 	if (owner.principal != NULL)
-		add_home_id(policy, up, "principal", text_view(owner.principal));
+		add_home_id(policy, up, HOME_KIND_PRINCIPAL, text_view(owner.principal));
 	else
 		add_home_id(policy, up, "client",
 		            (struct bytes_view){owner.key->id, sizeof owner.key->id});
+}
+
+static void add_home_facts(struct buf *policy, const struct upstream *up,
+                           struct instance_owner owner)
+{
+	const struct homes *homes = confinement_homes(up->set);
+	const char *user = json_opt_str(owner.identity, "user");
+
+	add_item(policy, SANDBOX_ORIGIN, homes_origin(homes));
+	add_item(policy, SANDBOX_SERVER_NAME, up->config->name);
+	if (owner.key == NULL || owner.principal == NULL || owner.principal[0] == '\0')
+		return;
+	add_item(policy, SANDBOX_USER_NAME, user != NULL ? user : homes_name_of(owner.principal));
+	add_number(policy, SANDBOX_REMOVAL, (uint64_t)homes_find_removal(homes, owner.principal));
 }
 
 json_t *confinement_home_id(const struct upstream *up, struct instance_owner owner)
@@ -302,7 +312,7 @@ static void add_variable_paths(struct buf *policy, const struct upstream_config 
 
 static void add_quotas(struct buf *policy, const struct upstream *up, struct instance_owner owner)
 {
-	char id[DISK_QUOTA_OWNER_SIZE];
+	char id[HOME_OWNER_SIZE];
 
 	disk_quota_owner(up, owner.principal, id);
 	add_item(policy, SANDBOX_OWNER_ID, id);
@@ -316,7 +326,7 @@ static void add_cgroup(struct buf *policy, const struct upstream *up, struct ins
 	const struct cgroup_shares *shares = cgroup_tree_shares();
 	const bool is_user =
 	    owner.principal != NULL && principal_is_user(owner.principal, strlen(owner.principal));
-	char id[DISK_QUOTA_OWNER_SIZE];
+	char id[HOME_OWNER_SIZE];
 	char client[HOME_ID_SIZE];
 
 	add_item(policy, SANDBOX_PIN, CGROUP_MOUNT);
@@ -382,8 +392,9 @@ static const char *find_own_program(char ret[PATH_MAX])
 
 /* Start the launcher with policy, which this closes, as its environment. */
 static enum status start_launcher(const struct upstream_set *set, struct subprocess_config config,
-                                  struct buf *policy, const struct subprocess_ops *ops,
-                                  struct subprocess **ret, char *errmsg)
+                                  struct buf *policy, struct bytes_view input,
+                                  const struct subprocess_ops *ops, struct subprocess **ret,
+                                  char *errmsg)
 {
 	char program[PATH_MAX];
 	char **env = NULL;
@@ -401,8 +412,7 @@ static enum status start_launcher(const struct upstream_set *set, struct subproc
 		config.env = env;
 		config.untrusted = true; /* see upstream/sandbox/relay.h */
 		config.extra_fd = set->options.sandbox.cluster_fd;
-		st = subprocess_start(set->loop, &config, ops,
-		                      (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);
+		st = subprocess_start(set->loop, &config, ops, input, ret, errmsg);
 	} else {
 		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX, "%s", status_text(st));
 	}
@@ -412,6 +422,18 @@ static enum status start_launcher(const struct upstream_set *set, struct subproc
 }
 
 static char launcher_name[] = SANDBOX_LAUNCHER;
+
+static bool load_origin(const struct upstream_set *set, char errmsg[SUBPROCESS_ERRMSG_MAX])
+{
+	const char *directory = set->options.sandbox.homes;
+	const int error = homes_load_origin(confinement_homes(set), directory);
+
+	if (error != 0)
+		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX,
+		               "cannot read " HOME_ORIGIN_FILE " in upstream_home_dir: %s",
+		               path_io_strerror(directory, error));
+	return error == 0;
+}
 
 /* If config->program is set, it is the node's own program. It then keeps its arguments, and gets
  * the policy so that it can start the launcher itself. */
@@ -426,10 +448,13 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	if (up->config->sandbox == NULL)
 		return subprocess_start(up->set->loop, config, ops,
 		                        (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);
+	if (!load_origin(up->set, errmsg))
+		return ST_IO;
 	begin_policy(&policy, up->set);
 	if (upstream_set_is_trial(up->set))
 		add_item(&policy, SANDBOX_TRIAL, "1");
 	add_home(&policy, up, owner);
+	add_home_facts(&policy, up, owner);
 	add_quotas(&policy, up, owner);
 	add_cgroup(&policy, up, owner);
 	add_paths(&policy, up, owner);
@@ -448,7 +473,7 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	launcher.argv = config->program == NULL ? argv : config->argv;
 	launcher.dir = NULL;
 	launcher.memory_max = 0;
-	return start_launcher(up->set, launcher, &policy, ops, ret, errmsg);
+	return start_launcher(up->set, launcher, &policy, text_view(""), ops, ret, errmsg);
 }
 
 static void log_helper_stderr(void *arg, const char *line, size_t len)
@@ -507,7 +532,7 @@ enum status confinement_spawn_helper(const struct upstream_set *set,
 	struct buf policy;
 
 	begin_policy(&policy, set);
-	return start_launcher(set, *config, &policy, ops, ret, errmsg);
+	return start_launcher(set, *config, &policy, text_view(""), ops, ret, errmsg);
 }
 
 /* --- Deleting expired homes ------------------------------------------------------------------ */
@@ -539,6 +564,7 @@ void confinement_tick(struct upstream_set *set, int64_t now_ms)
 	    .argv = argv, .timeout_ms = SWEEP_TIMEOUT_MS, .output_max = 1, .watchdog = set->guard};
 	const struct subprocess_ops ops = {
 	    .arg = set, .on_stderr = log_helper_stderr, .on_exit = on_sweeper_exit};
+	AUTO_BUF removals = buf_with_limit(SIZE_MAX);
 	char errmsg[SUBPROCESS_ERRMSG_MAX];
 	struct buf policy;
 
@@ -551,7 +577,12 @@ void confinement_tick(struct upstream_set *set, int64_t now_ms)
 	confinement->is_sweep_requested = false;
 	confinement->next_sweep_ms = now_ms + SWEEP_INTERVAL_MS;
 	begin_policy(&policy, set);
-	if (start_launcher(set, config, &policy, &ops, &confinement->sweeper, errmsg) != ST_OK)
+	if (load_origin(set, errmsg))
+		add_item(&policy, SANDBOX_ORIGIN, homes_origin(&confinement->homes));
+	homes_list_removals(&confinement->homes, &removals);
+	buf_u8(&removals, '\n'); /* the input must not be NULL */
+	if (start_launcher(set, config, &policy, buf_view(&removals), &ops, &confinement->sweeper,
+	                   errmsg) != ST_OK)
 		confinement->sweeper = NULL;
 }
 

@@ -11,6 +11,7 @@
 #include "upstream/core/state.h"
 
 struct confinement;
+struct homes;
 struct subprocess;
 struct upstream_file;
 
@@ -26,6 +27,9 @@ CHECKED enum status confinement_protect_secrets(struct confinement *confinement,
 
 /* Return those files as the keys of a borrowed object, or NULL if no file has been loaded. */
 const json_t *confinement_secret_files(const struct confinement *confinement);
+
+/* Return what the node knows about its homes (homes.h), borrowed. A trial shares that. */
+struct homes *confinement_homes(const struct upstream_set *set);
 
 /* Start a process for owner like subprocess_start(), without input, and inside the sandbox if
  * the upstream has one. A failure to set up the sandbox or to execute the command then appears as
@@ -54,10 +58,10 @@ CHECKED enum status confinement_spawn_helper(const struct upstream_set *set,
 /* Return whether any upstream has a sandbox, or had one before it was removed. */
 bool confinement_is_used(const struct upstream_set *set);
 
-/* Have the next tick delete expired home directories. */
+/* Have the next tick start a sweep of the home directories. */
 void confinement_sweep_soon(struct confinement *confinement);
-/* Keep the disk monitor running, and once per hour start a process that deletes expired home
- * directories. now_ms is monotonic. */
+/* Keep the disk monitor running, and once per hour sweep the home directories
+ * (sandbox_launcher_main()). now_ms is monotonic. */
 void confinement_tick(struct upstream_set *set, int64_t now_ms);
 
 /* Kill those processes if they are running. */

@@ -16,22 +16,30 @@
 
 enum { RESTART_DELAY_MS = 1000, REPORT_MAX = 1024 /* bytes */ };
 
-void disk_quota_owner(const struct upstream *up, const char *principal,
-                      char ret[DISK_QUOTA_OWNER_SIZE])
+static void compute_owner(const char *name, bool is_principal, char ret[HOME_OWNER_SIZE])
 {
-	const bool has_principal = principal != NULL && principal[0] != '\0';
-	const char *name = has_principal ? principal : up->config->name;
 	unsigned char hash[EVP_MAX_MD_SIZE] = {0};
 
 	(void)EVP_Digest(name, strlen(name), hash, NULL, EVP_sha256(), NULL);
-	hash[0] = has_principal;
-	hex_encode(hash, DISK_QUOTA_OWNER_SIZE / 2, ret);
+	home_owner_encode(hash, is_principal, ret);
+}
+
+void disk_quota_principal_id(const char *principal, char ret[HOME_OWNER_SIZE])
+{
+	compute_owner(principal, true, ret);
+}
+
+void disk_quota_owner(const struct upstream *up, const char *principal, char ret[HOME_OWNER_SIZE])
+{
+	const bool has_principal = principal != NULL && principal[0] != '\0';
+
+	compute_owner(has_principal ? principal : up->config->name, has_principal, ret);
 }
 
 static bool is_reported(const void *arg, const struct upstream *up, const char *principal)
 {
 	const char *report = arg;
-	char owner[DISK_QUOTA_OWNER_SIZE];
+	char owner[HOME_OWNER_SIZE];
 
 	disk_quota_owner(up, principal, owner);
 	return up->config->sandbox != NULL &&
@@ -69,7 +77,8 @@ void disk_quota_tick(struct disk_quota *quota, struct upstream_set *set, int64_t
 {
 	static char program_name[] = DISK_MONITOR_PROGRAM;
 	char homes[PATH_MAX];
-	char *argv[] = {program_name, homes, NULL};
+	char data_dir[PATH_MAX] = "";
+	char *argv[] = {program_name, homes, data_dir, NULL};
 	char *env[] = {find_library_path(), NULL};
 	const struct subprocess_config config = {.argv = argv,
 	                                         .program = "/proc/self/exe",
@@ -85,6 +94,8 @@ void disk_quota_tick(struct disk_quota *quota, struct upstream_set *set, int64_t
 	if (quota->monitor != NULL || now_ms < quota->next_start_ms)
 		return;
 	(void)snprintf(homes, sizeof homes, "%s", set->options.sandbox.homes);
+	if (set->options.sandbox.data_dir != NULL)
+		(void)snprintf(data_dir, sizeof data_dir, "%s", set->options.sandbox.data_dir);
 	quota->set = set;
 	quota->next_start_ms = now_ms + RESTART_DELAY_MS;
 	if (subprocess_start(set->loop, &config, &ops, (struct bytes_view){(const uint8_t *)"", 0},

@@ -5,11 +5,11 @@
 
 #include <stdint.h>
 
+#include "upstream/sandbox/home_entry.h"
+
 struct subprocess;
 struct upstream;
 struct upstream_set;
-
-enum { DISK_QUOTA_OWNER_SIZE = 33 }; /* including the NUL */
 
 /* It starts zeroed, and its fields are private. */
 struct disk_quota {
@@ -20,8 +20,9 @@ struct disk_quota {
 
 /* Write the ID of the owner that a process's files are charged to: its principal, or its upstream
  * if principal is NULL or empty. */
-void disk_quota_owner(const struct upstream *up, const char *principal,
-                      char ret[DISK_QUOTA_OWNER_SIZE]);
+void disk_quota_owner(const struct upstream *up, const char *principal, char ret[HOME_OWNER_SIZE]);
+/* Write that ID for a principal. */
+void disk_quota_principal_id(const char *principal, char ret[HOME_OWNER_SIZE]);
 
 /* Start the monitor if it is not running, at most once per second. now_ms is monotonic. */
 void disk_quota_tick(struct disk_quota *quota, struct upstream_set *set, int64_t now_ms);

@@ -18,7 +18,7 @@
 
 #include "lib/base/alloc.h"
 #include "upstream/sandbox/held_files.h"
-#include "upstream/sandbox/sandbox.h"
+#include "upstream/sandbox/home_entry.h"
 
 enum {
 	POLL_INTERVAL_MS = 50,
@@ -31,8 +31,9 @@ enum {
 	DROP_DIVISOR = 8,       /* measure when this fraction of the free space has been used */
 	RESERVE_DIVISOR = 16,   /* fraction of the file system that is the reserve */
 	PATH_LENGTH_MAX = 8192, /* fts(3) gives up on a tree with much longer paths */
-	FLATTEN_ROUNDS_MAX = 4096,
-	OWNER_SIZE = 64,
+	SMALL_DIVISOR = 16,     /* a home below this fraction of the reserve is never stopped */
+	LOG_ROOM_DIVISOR = 5,   /* fraction of the file system that is kept for the Raft log */
+	REVIEW_INTERVAL_S = 30, /* between measurements while a home is over its quota */
 };
 
 enum resource { BYTES, INODES, RESOURCES };
@@ -40,18 +41,24 @@ enum resource { BYTES, INODES, RESOURCES };
 /* Upper bounds of the reserve, for a large file system. */
 static const uint64_t reserve_max[RESOURCES] = {256 << 20, 32768};
 
+/* Upper bound of the room for the log, of 1 GiB, and for snapshots. */
+#define LOG_ROOM_MAX ((uint64_t)2 << 30)
+
 struct home {
 	char id[NAME_MAX + 1];
-	char owner[OWNER_SIZE];
+	char owner[HOME_OWNER_SIZE];
 	uint64_t used[RESOURCES];
 	bool is_too_deep; /* it could hide any amount */
+	bool is_stopped;  /* see home_entry_is_over_quota() */
 	struct held_files held;
 	pid_t suspect; /* a process that may hide files, or 0 */
 };
 
 struct monitor {
 	char root[PATH_MAX]; /* canonical */
+	bool shares_disk;    /* with the data directory */
 	uint64_t free[RESOURCES];
+	uint64_t log_room[RESOURCES];
 	uint64_t reserve[RESOURCES];   /* 0 if the file system does not limit the resource */
 	uint64_t baseline[RESOURCES];  /* the most that was free since the last measurement */
 	uint64_t recovered[RESOURCES]; /* likewise since all instances were last stopped */
@@ -89,6 +96,9 @@ static void read_free_space(struct monitor *monitor)
 	monitor->free[BYTES] = (uint64_t)fs.f_bavail * (uint64_t)fs.f_bsize;
 	monitor->free[INODES] = fs.f_ffree;
 	monitor->reserve[BYTES] = (uint64_t)fs.f_blocks * (uint64_t)fs.f_bsize / RESERVE_DIVISOR;
+	if (monitor->shares_disk)
+		monitor->log_room[BYTES] = MIN(
+		    (uint64_t)fs.f_blocks * (uint64_t)fs.f_bsize / LOG_ROOM_DIVISOR, LOG_ROOM_MAX);
 	monitor->reserve[INODES] = fs.f_files / RESERVE_DIVISOR;
 	for (int i = 0; i < RESOURCES; i++) {
 		if (monitor->reserve[i] > reserve_max[i])
@@ -138,14 +148,20 @@ static void defend_reserve(struct monitor *monitor)
 
 /* --- Walking a home -------------------------------------------------------------------------- */
 
+/* ret is "" if the path is too long. */
+static char *entry_path(const struct monitor *monitor, const struct home *home, char ret[PATH_MAX])
+{
+	if (snprintf(ret, PATH_MAX, "%s/%s", monitor->root, home->id) >= PATH_MAX)
+		ret[0] = '\0';
+	return ret;
+}
+
 /* The walk changes the working directory, so replacing a directory with a symbolic link cannot lead
  * it out of the home. */
 static FTS *open_walk(const struct monitor *monitor, const struct home *home, char ret[PATH_MAX])
 {
-	char *paths[] = {ret, NULL};
+	char *paths[] = {entry_path(monitor, home, ret), NULL};
 
-	if (snprintf(ret, PATH_MAX, "%s/%s", monitor->root, home->id) >= PATH_MAX)
-		return NULL;
 	return fts_open(paths, FTS_PHYSICAL | FTS_XDEV, NULL);
 }
 
@@ -199,33 +215,6 @@ static void measure_home(struct monitor *monitor, struct home *home)
 		(void)fts_close(walk);
 }
 
-/* Delete the contents of the home's directories. A tree that is too deep is moved up instead, and
- * true is returned. */
-static bool empty_home(const struct monitor *monitor, const struct home *home)
-{
-	char path[PATH_MAX];
-	char shallow[2 * PATH_MAX];
-	FTS *walk = open_walk(monitor, home, path);
-	bool moved = false;
-	FTSENT *file;
-
-	while (walk != NULL && (file = fts_read(walk)) != NULL) {
-		if (file->fts_info == FTS_D)
-			unlock_directory(file, S_IRWXU);
-		if (file->fts_info == FTS_D && file->fts_pathlen > PATH_LENGTH_MAX) {
-			(void)snprintf(shallow, sizeof shallow, "%s/tmp/deep.%ju", path,
-			               (uintmax_t)file->fts_statp->st_ino);
-			moved = rename(file->fts_accpath, shallow) == 0 || moved;
-			(void)fts_set(walk, file, FTS_SKIP);
-		} else if (file->fts_info != FTS_D && file->fts_level > 1) {
-			(void)remove(file->fts_accpath);
-		}
-	}
-	if (walk != NULL)
-		(void)fts_close(walk);
-	return moved;
-}
-
 /* --- Measurement ----------------------------------------------------------------------------- */
 
 static void list_homes(struct monitor *monitor)
@@ -239,12 +228,14 @@ static void list_homes(struct monitor *monitor)
 	while (stream != NULL && (item = readdir(stream)) != NULL) {
 		struct home home = {0};
 		char link[2 * NAME_MAX];
+		char entry[PATH_MAX];
 
 		(void)snprintf(home.id, sizeof home.id, "%s", item->d_name);
-		(void)snprintf(link, sizeof link, "%s/" SANDBOX_OWNER_LINK, home.id);
+		(void)snprintf(link, sizeof link, "%s/" HOME_FACT_OWNER, home.id);
 		if (home.id[0] == '.' ||
 		    readlinkat(dirfd(stream), link, home.owner, sizeof home.owner - 1) <= 0)
 			continue;
+		home.is_stopped = home_entry_is_over_quota(entry_path(monitor, &home, entry));
 		monitor->homes = xreallocarray(monitor->homes, monitor->n_homes + 1, sizeof home);
 		monitor->homes[monitor->n_homes++] = home;
 	}
@@ -321,35 +312,70 @@ static void measure(struct monitor *monitor)
 
 /* --- Enforcement ----------------------------------------------------------------------------- */
 
-/* Return the largest home of the owner that uses the most, and that owner's total. */
-static const struct home *find_largest(const struct monitor *monitor, enum resource resource,
-                                       uint64_t *ret_total)
+static uint64_t total_of_owner(const struct monitor *monitor, const char *owner,
+                               enum resource resource)
 {
-	const struct home *largest = NULL;
+	uint64_t total = 0;
+
+	for (size_t i = 0; i < monitor->n_homes; i++) {
+		if (strcmp(monitor->homes[i].owner, owner) == 0)
+			total += monitor->homes[i].used[resource];
+	}
+	return total;
+}
+
+static bool can_be_stopped(const struct monitor *monitor, const struct home *home,
+                           enum resource resource)
+{
+	return !home->is_stopped &&
+	       home->used[resource] >= monitor->reserve[resource] / SMALL_DIVISOR;
+}
+
+/* Of the owners with a home that can be stopped, return one that uses the most, and its total. The
+ * result is borrowed until the next measurement, and NULL if there is no such owner. */
+static const char *find_largest(const struct monitor *monitor, enum resource resource,
+                                uint64_t *ret_total)
+{
+	const char *largest = NULL;
 
 	*ret_total = 0;
 	for (size_t i = 0; i < monitor->n_homes; i++) {
 		const struct home *home = &monitor->homes[i];
-		uint64_t total = 0;
+		uint64_t total;
 
-		for (size_t j = 0; j < monitor->n_homes; j++) {
-			if (strcmp(monitor->homes[j].owner, home->owner) == 0)
-				total += monitor->homes[j].used[resource];
-		}
-		if (largest == NULL || total > *ret_total ||
-		    (total == *ret_total && home->used[resource] > largest->used[resource])) {
-			largest = home;
+		if (!can_be_stopped(monitor, home, resource))
+			continue;
+		total = total_of_owner(monitor, home->owner, resource);
+		if (total > *ret_total) {
+			largest = home->owner;
 			*ret_total = total;
 		}
 	}
 	return largest;
 }
 
-/* An owner that holds less than the reserve is not the cause of a shortage. */
+static uint64_t available(const struct monitor *monitor, enum resource resource)
+{
+	return monitor->left[resource] - MIN(monitor->left[resource], monitor->log_room[resource]);
+}
+
+/* An owner that holds less than the reserve is not the cause of a shortage, until many such owners
+ * have together taken half of the log's room. */
 static bool is_over_quota(const struct monitor *monitor, enum resource resource, uint64_t total)
 {
-	return monitor->reserve[resource] != 0 && total > monitor->left[resource] &&
-	       total >= monitor->reserve[resource];
+	const uint64_t reserve = monitor->reserve[resource];
+
+	if (reserve == 0 || total <= available(monitor, resource))
+		return false;
+	if (monitor->left[resource] < monitor->log_room[resource] / 2)
+		return total >= reserve / SMALL_DIVISOR;
+	return total >= reserve;
+}
+
+static bool is_owner_over_quota(const struct monitor *monitor, const char *owner,
+                                enum resource resource)
+{
+	return is_over_quota(monitor, resource, total_of_owner(monitor, owner, resource));
 }
 
 /* Report the owners of the processes that may hide files. Returns true if there are any. */
@@ -423,54 +449,126 @@ static bool stop_suspects(struct monitor *monitor, enum resource resource)
 	return true;
 }
 
-/* Returns true if an owner was over its quota. */
+static void set_stopped(const struct monitor *monitor, struct home *home, bool is_stopped)
+{
+	char entry[PATH_MAX];
+
+	home->is_stopped = is_stopped;
+	home_entry_set_over_quota(entry_path(monitor, home, entry), is_stopped);
+}
+
+static bool is_in_use(const struct monitor *monitor, const char *owner)
+{
+	DIR *processes = opendir("/proc");
+	const struct home *home;
+	pid_t pid;
+
+	do
+		home = next_process(monitor, processes, &pid);
+	while (home != NULL && strcmp(home->owner, owner) != 0);
+	if (processes != NULL)
+		(void)closedir(processes);
+	return home != NULL;
+}
+
+/* Wait until the node has killed the owner's processes, which until then can create more files. */
+static void clear_caches(const struct monitor *monitor, const char *owner)
+{
+	char entry[PATH_MAX];
+
+	for (int polls = 0; polls < RELEASE_POLLS && is_in_use(monitor, owner); polls++)
+		sleep_or_exit();
+	for (size_t i = 0; i < monitor->n_homes; i++) {
+		if (strcmp(monitor->homes[i].owner, owner) == 0)
+			home_entry_clear_caches(entry_path(monitor, &monitor->homes[i], entry));
+	}
+}
+
+/* Returns true if an owner was over its quota. Its homes are stopped first, so that no new process
+ * adds to them. The next measurement shows whether they can start again. */
 static bool enforce_quota(struct monitor *monitor, enum resource resource)
 {
 	const unsigned shift = resource == BYTES ? 20 : 0;
-	const uint64_t left = monitor->left[resource];
-	uint64_t previous = left;
 	uint64_t total;
-	const struct home *home = find_largest(monitor, resource, &total);
+	const char *owner = find_largest(monitor, resource, &total);
 
-	if (home == NULL || !is_over_quota(monitor, resource, total))
+	if (owner == NULL || !is_over_quota(monitor, resource, total))
 		return false;
+	for (size_t i = 0; i < monitor->n_homes; i++) {
+		struct home *home = &monitor->homes[i];
+
+		if (strcmp(home->owner, owner) == 0 && can_be_stopped(monitor, home, resource))
+			set_stopped(monitor, home, true);
+	}
 	(void)dprintf(STDOUT_FILENO,
 	              "%s its user exceeded the disk quota, which is half of the available %s in "
 	              "upstream_home_dir (%" PRIu64 " used, %" PRIu64
-	              " free); the user's largest home directory was emptied\n",
-	              home->owner, resource == BYTES ? "MiB" : "inodes", total >> shift,
-	              left >> shift);
-	/* Until the node has killed them, the owner's processes can create more files. */
-	for (int polls = 0; polls < RELEASE_POLLS; polls++) {
-		uint64_t emptied;
-
-		for (int i = 0; i < FLATTEN_ROUNDS_MAX && empty_home(monitor, home); i++)
-			continue;
-		read_free_space(monitor);
-		emptied = monitor->free[resource];
-		if (polls > 0 && emptied <= previous && emptied >= left + home->used[resource] / 2)
-			break;
-		previous = emptied;
-		sleep_or_exit();
-	}
+	              " free); caches are deleted, and other files kept\n",
+	              owner, resource == BYTES ? "MiB" : "inodes", total >> shift,
+	              available(monitor, resource) >> shift);
+	clear_caches(monitor, owner);
 	return true;
 }
 
-void disk_monitor_main(const char *homes)
+/* Let the homes start again whose owners are within their quotas. Returns whether others remain. */
+static bool review_stopped_homes(const struct monitor *monitor)
+{
+	bool any_remains = false;
+
+	for (size_t i = 0; i < monitor->n_homes; i++) {
+		struct home *home = &monitor->homes[i];
+
+		if (!home->is_stopped)
+			continue;
+		if (is_owner_over_quota(monitor, home->owner, BYTES) ||
+		    is_owner_over_quota(monitor, home->owner, INODES))
+			any_remains = true;
+		else
+			set_stopped(monitor, home, false);
+	}
+	return any_remains;
+}
+
+static bool has_stopped_homes(struct monitor *monitor)
+{
+	list_homes(monitor);
+	for (size_t i = 0; i < monitor->n_homes; i++) {
+		if (monitor->homes[i].is_stopped)
+			return true;
+	}
+	return false;
+}
+
+static bool is_same_disk(const char *a, const char *b)
+{
+	struct stat first;
+	struct stat second;
+
+	return stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev;
+}
+
+void disk_monitor_main(const char *homes, const char *data_dir)
 {
 	static struct monitor monitor;
 	bool found_offender = false;
+	bool any_is_stopped;
 
 	while (realpath(homes, monitor.root) == NULL)
 		sleep_or_exit();
+	monitor.shares_disk = is_same_disk(monitor.root, data_dir);
+	monitor.measuring_since_s = now_s() - REVIEW_INTERVAL_S;
+	any_is_stopped = has_stopped_homes(&monitor);
 	for (;;) {
+		const bool needs_review =
+		    any_is_stopped && now_s() - monitor.measuring_since_s >= REVIEW_INTERVAL_S;
 		bool is_short;
 
 		read_free_space(&monitor);
 		is_short =
 		    is_reserve_in_use(&monitor, BYTES) || is_reserve_in_use(&monitor, INODES);
-		if (found_offender || is_short || needs_measurement(&monitor)) {
+		if (found_offender || is_short || needs_review || needs_measurement(&monitor)) {
 			measure(&monitor);
+			any_is_stopped = review_stopped_homes(&monitor);
 			found_offender =
 			    stop_suspects(&monitor, BYTES) || stop_suspects(&monitor, INODES) ||
 			    enforce_quota(&monitor, BYTES) || enforce_quota(&monitor, INODES);

@@ -1,8 +1,10 @@
-/* Private home and temporary directories. HOMES/ID contains "home" and "tmp". Each process that
- * uses an entry holds a shared lock on it, and its modification time is the time of last use. */
+/* The launcher's use of the private directories, and their sweep. home_entry.h has the layout. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +15,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/fnv.h"
+#include "lib/base/text.h"
 #include "upstream/sandbox/deletion.h"
+#include "upstream/sandbox/home_entry.h"
 #include "upstream/sandbox/internal.h"
 
 enum {
@@ -22,6 +27,9 @@ enum {
 	TMPDIR_LENGTH_MAX = 56,
 	LOCK_ATTEMPTS = 3,
 	LOCK_FD_MIN = 100, /* out of the way of shell scripts */
+	/* How long a sweep waits for the processes of removed users to exit. */
+	EXIT_POLLS = 100,
+	EXIT_POLL_MS = 100,
 };
 
 /* Identifies the entries that the sweep may delete. */
@@ -39,9 +47,11 @@ static void make_directory(const char *path)
 		              path, strerror(errno));
 }
 
-static char *alias_path(const char *id)
+/* Nodes may share /tmp, and have entries with the same name. */
+static char *alias_path(const char *entry)
 {
-	return launcher_format("/tmp/erlmcp-%s", id);
+	return launcher_format("/tmp/erlmcp-%s-%08" PRIx32, basename(entry),
+	                       fnv32_text(FNV32_BASIS, entry));
 }
 
 static bool is_own_link(const char *link, const char *target)
@@ -54,13 +64,86 @@ static bool is_own_link(const char *link, const char *target)
 	       memcmp(text, target, strlen(target)) == 0;
 }
 
-static char *shorten(char *tmp, const char *id)
+static char *shorten(char *tmp, const char *entry)
 {
-	char *link = alias_path(id);
+	char *link = alias_path(entry);
 
 	if (strlen(tmp) <= TMPDIR_LENGTH_MAX)
 		return tmp;
 	return symlink(tmp, link) == 0 || is_own_link(link, tmp) ? link : tmp;
+}
+
+static void remove_alias(const char *entry)
+{
+	if (is_own_link(alias_path(entry), launcher_format("%s/tmp", entry)))
+		(void)unlink(alias_path(entry));
+}
+
+/* Discard the entry if it is from before its user's removal. The lock keeps another launcher from
+ * replacing it between the test and the renaming. Returns 0 or an errno value. */
+static int discard_if_removed(const char *root, const char *entry, int64_t removal_ms)
+{
+	char discarded[PATH_MAX];
+	int error = 0;
+	int fd;
+
+	if (!home_entry_predates(entry, removal_ms))
+		return 0;
+	fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0)
+		return errno;
+	if (flock(fd, LOCK_EX) != 0) {
+		error = errno;
+	} else if (home_entry_predates(entry, removal_ms)) {
+		remove_alias(entry);
+		error = home_entry_discard(entry, discarded);
+	}
+	(void)close(fd);
+	return error;
+}
+
+/* Returns 0 or an errno value. */
+static int record_origin(const char *root, const char *origin)
+{
+	const char *name = launcher_format("%s/" HOME_ORIGIN_FILE, root);
+	char *draft = launcher_format("%s-XXXXXX", name);
+	int error = 0;
+	int fd;
+
+	if (origin == NULL || access(name, F_OK) == 0)
+		return 0;
+	fd = mkostemp(draft, O_CLOEXEC);
+	if (fd < 0)
+		return errno;
+	if (dprintf(fd, "%s\n", origin) < 0 || fsync(fd) != 0 || rename(draft, name) != 0) {
+		error = errno;
+		(void)unlink(draft);
+	}
+	(void)close(fd);
+	return error;
+}
+
+/* The rank comes first, while it can still tell when an earlier release last wrote the home.
+ * Returns 0 or an errno value. */
+static int record_facts(const char *entry, const struct sandbox_policy *policy)
+{
+	char value[HOME_FACT_SIZE];
+	int64_t rank;
+	int error = 0;
+
+	if (home_fact_read(entry, HOME_FACT_REMOVAL, value) != 0) {
+		error = home_entry_rank(entry, false, &rank);
+		if (error == 0)
+			error = home_fact_create(entry, HOME_FACT_REMOVAL,
+			                         launcher_format("%" PRIu64, policy->removal_ms));
+	}
+	if (error == 0 && policy->owner_id != NULL)
+		error = home_fact_create(entry, HOME_FACT_OWNER, policy->owner_id);
+	if (policy->server_name != NULL)
+		(void)home_fact_create(entry, HOME_FACT_SERVER, policy->server_name);
+	if (policy->user_name != NULL)
+		(void)home_fact_replace(entry, HOME_FACT_USER, policy->user_name);
+	return error;
 }
 
 /* The sweep may delete the entry while this waits for the lock. */
@@ -87,33 +170,39 @@ static void lock_entry(const char *entry, struct private_dirs *dirs)
 	launcher_fail("cannot lock the private directory %s: %s", entry, strerror(errno));
 }
 
-struct private_dirs home_open(const char *homes, const char *id)
+struct private_dirs home_open(const struct sandbox_policy *policy)
 {
 	struct private_dirs dirs = {0};
 	const char *root;
-	const char *entry;
+	int error;
 
-	make_directory(homes);
-	root = realpath(homes, NULL);
+	make_directory(policy->homes);
+	root = realpath(policy->homes, NULL);
 	if (root == NULL)
-		launcher_fail("cannot resolve %s: %s", homes, strerror(errno));
-	entry = launcher_format("%s/%s", root, id);
-	lock_entry(entry, &dirs);
-	dirs.home = launcher_format("%s/home", entry);
-	dirs.tmp = launcher_format("%s/tmp", entry);
-	make_directory(launcher_format("%s/" MARKER, entry));
+		launcher_fail("cannot resolve %s: %s", policy->homes, strerror(errno));
+	dirs.entry = launcher_format("%s/%s", root, policy->home_id);
+	error = discard_if_removed(root, dirs.entry, (int64_t)policy->removal_ms);
+	if (error != 0)
+		launcher_fail("cannot discard the removed user's home %s: %s", dirs.entry,
+		              strerror(error));
+	if (home_entry_is_over_quota(dirs.entry))
+		launcher_fail("the home %s is over its disk quota: free some space, or delete it "
+		              "with `erlmcp-admin home clear`",
+		              policy->home_id);
+	lock_entry(dirs.entry, &dirs);
+	dirs.home = launcher_format("%s/home", dirs.entry);
+	dirs.tmp = launcher_format("%s/tmp", dirs.entry);
+	make_directory(launcher_format("%s/" MARKER, dirs.entry));
+	error = record_origin(root, policy->origin);
+	if (error == 0)
+		error = record_facts(dirs.entry, policy);
+	if (error != 0)
+		launcher_fail("cannot record the owner of %s: %s; check upstream_home_dir",
+		              dirs.home, strerror(error));
 	make_directory(dirs.home);
 	make_directory(dirs.tmp);
-	dirs.tmp_alias = shorten(dirs.tmp, id);
+	dirs.tmp_alias = shorten(dirs.tmp, dirs.entry);
 	return dirs;
-}
-
-void home_set_owner(const struct private_dirs *dirs, const char *owner_id)
-{
-	if (owner_id != NULL && symlinkat(owner_id, dirs->lock_fd, SANDBOX_OWNER_LINK) != 0 &&
-	    errno != EEXIST)
-		launcher_fail("cannot record the owner of %s: %s; check upstream_home_dir",
-		              dirs->home, strerror(errno));
 }
 
 void home_mark_temporary(const struct private_dirs *dirs)
@@ -194,6 +283,86 @@ void sandbox_discard(const char *homes, const char *path)
 	(void)utimensat(AT_FDCWD, entry, long_ago, 0);
 }
 
+/* --- Sweeping -------------------------------------------------------------------------------- */
+
+static bool is_discarded(const char *entry)
+{
+	return text_starts_with(basename(entry), HOME_DISCARDED_PREFIX);
+}
+
+static struct string_list list_entries(const char *root)
+{
+	DIR *stream = opendir(root);
+	struct string_list entries = {0};
+	const struct dirent *item;
+
+	while (stream != NULL && (item = readdir(stream)) != NULL) {
+		char *entry = launcher_format("%s/%s", root, item->d_name);
+
+		if (item->d_name[0] != '.' &&
+		    access(launcher_format("%s/" MARKER, entry), F_OK) == 0)
+			string_list_add(&entries, entry);
+	}
+	if (stream != NULL)
+		(void)closedir(stream);
+	return entries;
+}
+
+/* Fill the table of hsearch(3) with the times of removals, as text, by owner. A line that was cut
+ * off is ignored. */
+static void read_removals(void)
+{
+	struct string_list lines = {0};
+	char line[HOME_FACT_SIZE];
+
+	while (fgets(line, sizeof line, stdin) != NULL) {
+		if (strchr(line, ' ') != NULL && strchr(line, '\n') != NULL)
+			string_list_add(&lines, launcher_format("%s", line));
+	}
+	if (hcreate(2 * lines.n + 1) == 0)
+		launcher_fail("out of memory");
+	for (size_t i = 0; i < lines.n; i++) {
+		char *space = strchr(lines.items[i], ' ');
+
+		*space = '\0';
+		(void)hsearch((ENTRY){lines.items[i], space + 1}, ENTER);
+	}
+}
+
+static void discard_entries_of_removed_users(const char *root)
+{
+	const struct string_list entries = list_entries(root);
+
+	read_removals();
+	for (size_t i = 0; i < entries.n; i++) {
+		const char *entry = entries.items[i];
+		char owner[HOME_FACT_SIZE];
+		const ENTRY *removal;
+		int error;
+
+		if (is_discarded(entry) || home_fact_read(entry, HOME_FACT_OWNER, owner) != 0)
+			continue;
+		removal = hsearch((ENTRY){.key = owner}, FIND);
+		if (removal == NULL)
+			continue;
+		error = discard_if_removed(root, entry, strtoll(removal->data, NULL, 10));
+		if (error != 0)
+			(void)fprintf(stderr,
+			              "sandbox: cannot delete the removed user's home %s: %s; "
+			              "retrying within an hour\n",
+			              entry, strerror(error));
+	}
+}
+
+static void wait_for_removed_users(const char *entry, int fd)
+{
+	static int polls_left = EXIT_POLLS;
+
+	for (; is_discarded(entry) && polls_left > 0 && flock(fd, LOCK_EX | LOCK_NB) != 0;
+	     polls_left--)
+		(void)poll(NULL, 0, EXIT_POLL_MS);
+}
+
 /* Return a descriptor that locks the entry if it has expired, or else -1. */
 static int lock_if_expired(const char *entry)
 {
@@ -203,39 +372,37 @@ static int lock_if_expired(const char *entry)
 
 	if (fd < 0)
 		return -1;
-	if (faccessat(fd, MARKER, F_OK, 0) == 0) {
-		if (flock(fd, LOCK_EX | LOCK_NB) != 0)
-			(void)futimens(fd, NULL);
-		else if (faccessat(fd, TEMPORARY_MARKER, F_OK, 0) == 0 ||
-		         (fstat(fd, &st) == 0 && time(NULL) - st.st_mtime > retention_s))
-			return fd;
-	}
+	wait_for_removed_users(entry, fd);
+	if (flock(fd, LOCK_EX | LOCK_NB) != 0)
+		(void)futimens(fd, NULL);
+	else if (is_discarded(entry) || faccessat(fd, TEMPORARY_MARKER, F_OK, 0) == 0 ||
+	         (fstat(fd, &st) == 0 && time(NULL) - st.st_mtime > retention_s))
+		return fd;
 	(void)close(fd);
 	return -1;
 }
 
-/* Return 0 or an errno value. The marker goes last, so that an interrupted sweep is resumed. */
-static int delete_entry(const char *entry)
+static bool may_have_users_files(const char *entry)
 {
-	const int home_error = deletion_empty_directory(launcher_format("%s/home", entry));
-	const int tmp_error = deletion_empty_directory(launcher_format("%s/tmp", entry));
+	int64_t rank;
 
-	if (home_error != 0)
-		return home_error;
-	if (tmp_error != 0)
-		return tmp_error;
-	(void)deletion_empty_directory(entry);
-	return rmdir(entry) == 0 || errno == ENOENT ? 0 : errno;
+	if (is_discarded(entry) || !home_entry_has_user(entry))
+		return false;
+	return home_entry_rank(entry, false, &rank) != 0 || rank != 0;
 }
 
-static void delete_if_expired(const char *entry)
+/* The marker is restored after a failure, so that the next sweep resumes the deletion. */
+static void delete_what_has_expired(const char *entry)
 {
 	const int lock_fd = lock_if_expired(entry);
-	int error;
+	int error = 0;
 
 	if (lock_fd < 0)
 		return;
-	error = delete_entry(entry);
+	if (may_have_users_files(entry))
+		home_entry_clear_caches(entry);
+	else
+		error = home_entry_delete(entry);
 	if (error != 0) {
 		(void)mkdirat(lock_fd, MARKER, S_IRWXU);
 		(void)futimens(lock_fd, long_ago);
@@ -249,29 +416,28 @@ static void delete_if_expired(const char *entry)
 
 /* The aliases go first, because r does not cover them. One entry is locked at a time, so a sweep
  * can handle any number. */
-void home_sweep(struct ruleset *r, const char *homes)
+void home_sweep(struct ruleset *r, const struct sandbox_policy *policy)
 {
-	const char *root = realpath(homes, NULL);
-	DIR *stream = root == NULL ? NULL : opendir(root);
+	const char *root = realpath(policy->homes, NULL);
 	struct string_list expired = {0};
-	const struct dirent *item;
+	struct string_list entries;
 
-	if (stream == NULL)
+	if (root == NULL)
 		return;
-	while ((item = readdir(stream)) != NULL) {
-		char *entry = launcher_format("%s/%s", root, item->d_name);
-		const int lock_fd = item->d_name[0] == '.' ? -1 : lock_if_expired(entry);
+	(void)record_origin(root, policy->origin);
+	discard_entries_of_removed_users(root);
+	entries = list_entries(root);
+	for (size_t i = 0; i < entries.n; i++) {
+		const int lock_fd = lock_if_expired(entries.items[i]);
 
 		if (lock_fd < 0)
 			continue;
-		string_list_add(&expired, entry);
-		if (is_own_link(alias_path(item->d_name), launcher_format("%s/tmp", entry)))
-			(void)unlink(alias_path(item->d_name));
+		string_list_add(&expired, entries.items[i]);
+		remove_alias(entries.items[i]);
 		(void)close(lock_fd);
 	}
-	(void)closedir(stream);
 	ruleset_grant_private(r, root, true);
 	ruleset_enforce(r);
 	for (size_t i = 0; i < expired.n; i++)
-		delete_if_expired(expired.items[i]);
+		delete_what_has_expired(expired.items[i]);
 }

@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include "lib/base/buf.h"
+#include "upstream/sandbox/policy.h"
 #include "upstream/sandbox/sandbox.h"
 
 /* Part of a message, for the path of a link from ruleset_resolve(). */
@@ -46,6 +47,7 @@ enum grant_kind {
 
 /* The private directories of a process, as absolute paths. */
 struct private_dirs {
+	const char *entry; /* their parent (home_entry.h) */
 	char *home;
 	char *tmp;
 	char *tmp_alias; /* tmp, or a shorter path that leads to it */
@@ -133,10 +135,8 @@ void filter_load(unsigned abi);
 
 /* home.c */
 
-/* Create and lock the entry id of the directory homes. The command inherits the lock. */
-struct private_dirs home_open(const char *homes, const char *id);
-/* Record whose disk quota the directories count toward. owner_id may be NULL. */
-void home_set_owner(const struct private_dirs *dirs, const char *owner_id);
+/* Create and lock the policy's entry, and record whose it is. The command inherits the lock. */
+struct private_dirs home_open(const struct sandbox_policy *policy);
 /* Let the next sweep delete the directories, once no process uses them. */
 void home_mark_temporary(const struct private_dirs *dirs);
 /* Return the paths in the SANDBOX_WRITE_PATHS_FILE of the directory homes. */
@@ -148,8 +148,9 @@ void home_limit_file_size(const struct private_dirs *dirs);
 /* Empty a temporary directory that is not in use. Call after
  * ruleset_enforce(), because earlier processes control the contents of these directories. */
 void home_prepare(const struct private_dirs *dirs);
-/* Enforce r, limited to the directory homes, and delete the expired entries there. One that
- * cannot be deleted is reported on stderr, and stays expired. */
-void home_sweep(struct ruleset *r, const char *homes);
+/* Enforce r, limited to the policy's directory of homes, and delete what has expired there or
+ * belongs to a removed user. An entry that cannot be deleted is reported on stderr, and left for
+ * the next sweep. */
+void home_sweep(struct ruleset *r, const struct sandbox_policy *policy);
 
 #endif

@@ -368,14 +368,13 @@ static _Noreturn void execute(const char *program, char *const *argv, char *cons
 
 static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *policy, char **argv)
 {
-	struct private_dirs dirs = home_open(policy->homes, policy->home_id);
+	struct private_dirs dirs = home_open(policy);
 	struct string_list env = command_environment(policy);
 	const char *search_path = getenv("PATH");
 	const char *program;
 
 	if (is_trial(policy))
 		home_mark_temporary(&dirs);
-	home_set_owner(&dirs, policy->owner_id);
 	exclude_hung_paths(r, policy);
 	fail_if_needed_path_hangs(policy);
 	find_untrusted_paths(r, policy);
@@ -437,6 +436,6 @@ void sandbox_launcher_main(char **argv)
 	ruleset_open(&r, policy.abi);
 	if (argv[1] != NULL)
 		launch(&r, &policy, argv + 1);
-	home_sweep(&r, policy.homes);
+	home_sweep(&r, &policy);
 	_exit(0);
 }

@@ -18,9 +18,6 @@ enum {
 	COPY_MTIME_S = 86400, /* identifies a copy that has not been written since */
 };
 
-/* A link in the home to the tree that it shows. It is created last. */
-#define SOURCE_LINK ".erlmcp-package"
-
 static FTS *open_tree(const char *path)
 {
 	char *roots[] = {launcher_format("%s", path), NULL};
@@ -36,7 +33,7 @@ static void read_link(const char *path, char ret[PATH_MAX])
 	ret[len < 0 ? 0 : len] = '\0';
 }
 
-static bool is_from_package(const FTSENT *entry)
+bool package_home_is_from_package(const FTSENT *entry)
 {
 	char target[PATH_MAX];
 
@@ -51,7 +48,7 @@ static bool should_remove(const FTSENT *entry)
 {
 	if (entry->fts_info == FTS_DP)
 		return entry->fts_number != 0;
-	return is_from_package(entry);
+	return package_home_is_from_package(entry);
 }
 
 /* Installers take an existing directory for a finished download, so emptied ones go too. */
@@ -139,7 +136,7 @@ static bool has_files(const char *path)
 
 void package_home_update(const char *home, const char *package)
 {
-	const char *link = launcher_format("%s/" SOURCE_LINK, home);
+	const char *link = launcher_format("%s/" PACKAGE_HOME_LINK, home);
 	const char *source =
 	    package == NULL ? "" : launcher_format("%s/" SANDBOX_PACKAGE_HOME, package);
 	char shown[PATH_MAX];

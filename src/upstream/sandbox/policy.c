@@ -62,6 +62,7 @@ const char *sandbox_policy_parse(char *const *environment, struct sandbox_policy
 	    !find_number(ret, SANDBOX_TASKS, UINT64_MAX, &ret->tasks_max) ||
 	    !find_number(ret, SANDBOX_CGROUP_MEMORY, UINT64_MAX, &ret->cgroup_memory) ||
 	    !find_number(ret, SANDBOX_CGROUP_TASKS, UINT32_MAX, &ret->cgroup_tasks) ||
+	    !find_number(ret, SANDBOX_REMOVAL, INT64_MAX, &ret->removal_ms) ||
 	    !find_number(ret, SANDBOX_CLUSTER, INT_MAX, &cluster_fd) ||
 	    !find_number(ret, SANDBOX_MEMORY, UINT64_MAX, &ret->memory_max))
 		return "a number is malformed or repeated";
@@ -69,11 +70,15 @@ const char *sandbox_policy_parse(char *const *environment, struct sandbox_policy
 	ret->cluster_fd = (int)cluster_fd;
 	if (!find_text(ret, SANDBOX_DIRECTORY, &ret->directory) ||
 	    !find_text(ret, SANDBOX_CGROUP, &ret->cgroup) ||
+	    !find_text(ret, SANDBOX_ORIGIN, &ret->origin) ||
 	    !find_text(ret, SANDBOX_HOMES, &ret->homes))
 		return "a directory is repeated";
 	if (!find_text(ret, SANDBOX_PACKAGE, &ret->package) ||
 	    !find_text(ret, SANDBOX_PACKAGE_EXECUTABLE, &ret->package_executable))
 		return "a package is repeated";
+	if (!find_text(ret, SANDBOX_SERVER_NAME, &ret->server_name) ||
+	    !find_text(ret, SANDBOX_USER_NAME, &ret->user_name))
+		return "a name is repeated";
 	if (!find_id(ret, SANDBOX_HOME_ID, &ret->home_id) ||
 	    !find_id(ret, SANDBOX_OWNER_ID, &ret->owner_id))
 		return "the ID of a home directory is malformed or repeated";

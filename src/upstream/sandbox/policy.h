@@ -19,6 +19,10 @@ struct sandbox_policy {
 	const char *directory;    /* working directory */
 	const char *homes;        /* parent of the home directories; never NULL */
 	const char *home_id;      /* one path component, other than . and .. */
+	const char *origin;
+	uint64_t removal_ms;
+	const char *server_name;
+	const char *user_name;
 	const char *package;
 	const char *package_executable;
 	const char *cgroup;     /* directory of the owner's cgroup */

@@ -41,11 +41,8 @@ enum {
 	SANDBOX_ABI_SOCKETS = 9,  /* Unix sockets in the file system */
 };
 
-/* A home directory is deleted after no process has used it for this many days. */
+/* Caches, and homes without a user, are deleted after they have been unused for this many days. */
 enum { SANDBOX_HOME_RETENTION_DAYS = 7 };
-
-/* A symbolic link in each entry of SANDBOX_HOMES, whose target is the SANDBOX_OWNER_ID. */
-#define SANDBOX_OWNER_LINK "owner"
 
 /* A file in SANDBOX_HOMES with one line for each SANDBOX_WRITE path that has ever been granted,
  * except with SANDBOX_TRIAL. */
@@ -77,6 +74,14 @@ enum sandbox_item {
 	SANDBOX_CLUSTER = 'g',       /* descriptor of the file in cluster_file.h; optional */
 	SANDBOX_HOMES = 'o',         /* directory that holds all private directories */
 	SANDBOX_HOME_ID = 'i',       /* name of this process's entry in it */
+	/* Optional: the path from which the names of entries are derived. It is the first that
+	 * SANDBOX_HOMES had, and is recorded there so that the names survive a move. */
+	SANDBOX_ORIGIN = 'l',
+	/* Optional: the Unix time in milliseconds at which an operator last removed the user. An
+	 * entry from before that is replaced with an empty one. */
+	SANDBOX_REMOVAL = 'R',
+	SANDBOX_SERVER_NAME = 's', /* optional, for operators */
+	SANDBOX_USER_NAME = 'u',   /* likewise */
 	/* Optional, with any value: the process only tests a proposed change, and serves no user.
 	 * Its SANDBOX_WRITE paths are not recorded, and its home expires when it exits. */
 	SANDBOX_TRIAL = 'y',
@@ -107,7 +112,8 @@ void sandbox_discard(const char *homes, const char *path);
 
 /* Run as the launcher: apply the policy in the environment, and execute argv[1] with the arguments
  * that follow. On failure, writes the cause to stderr and exits with code 126 or 127. Without
- * argv[1], deletes the expired entries of SANDBOX_HOMES and exits. */
+ * argv[1], deletes what has expired in SANDBOX_HOMES, and the entries of removed users. It reads
+ * those from stdin, as lines with a SANDBOX_OWNER_ID, a space and a SANDBOX_REMOVAL. */
 _Noreturn void sandbox_launcher_main(char **argv);
 
 #endif

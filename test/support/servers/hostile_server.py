@@ -71,7 +71,9 @@ def respond(method, params):
             "serverInfo": {"name": "hostile", "version": "1"},
         }
     if method == "tools/list":
-        with open(os.path.expanduser("~/listed"), "w", encoding="utf-8"):
+        # A file in its home would keep all of a user's instances on one node.
+        directory = os.environ.get("TMPDIR", os.path.expanduser("~"))
+        with open(os.path.join(directory, "listed"), "w", encoding="utf-8"):
             return {"tools": [{"name": "run", "inputSchema": {"type": "object"}}]}
     if method == "tools/call":
         return {"content": [{"type": "text", "text": run(params["arguments"]["code"])}]}

@@ -93,7 +93,7 @@ no pod: the quorum is a majority of the Raft voters. */}}
   "ERLMCP_DIST_LISTEN_MIN" "9100"
   "ERLMCP_DIST_LISTEN_MAX" "9100"
   "ERLMCP_DATA_DIR" "/opt/erlmcp/data/node"
-  "ERLMCP_UPSTREAM_HOME_DIR" "/var/cache/erlmcp/homes"
+  "ERLMCP_UPSTREAM_HOME_DIR" "/opt/erlmcp/data/homes"
   "ERLMCP_DRAIN_TIMEOUT" (printf "%ds" (int .Values.drainTimeoutSeconds))
   "ERLMCP_MCP_SERVERS_FILE" "/etc/erlmcp/mcp.json"
   "ERLMCP_MCP_FILES_SEED_ONLY" "true"

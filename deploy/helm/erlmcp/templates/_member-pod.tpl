@@ -103,7 +103,8 @@ spec:
       resources: {{- toYaml .Values.resources | nindent 8 }}
       {{- include "erlmcp.containerSecurity" $workload | nindent 6 }}
       volumeMounts:
-        # The node uses a private subdirectory, because the volume's root is group-writable.
+        # The node and the sandboxes' homes use private subdirectories, because the volume's root is
+        # group-writable.
         - name: data
           mountPath: /opt/erlmcp/data
         - name: tmp
@@ -136,7 +137,7 @@ spec:
   volumes:
     - name: tmp
       emptyDir: {}
-    # The upstreams' home directories, including npx packages. Deleted with the pod.
+    # The home directory of upstreams without a sandbox. Deleted with the pod.
     - name: cache
       emptyDir:
         sizeLimit: {{ .Values.persistence.cacheSize }}

@@ -180,6 +180,24 @@ static void collect_principals(void *arg, enum user_table_id id, const struct ta
 		    json_object_get(arg, user),
 		    json_pack("{s:o*, s:o*}", "principal", read_member(row, "principal"), "aliases",
 		              read_member(row, "aliases")));
+	if (id == USER_LAST_USE || id == USER_BLOCKS)
+		(void)json_object_update_missing_new(
+		    json_object_get(arg, user),
+		    json_pack("{s:o*}", "jwt_principal", read_member(row, "jwt_principal")));
+}
+
+/* A provider can rename a user, whose files must not go with the removal of the former name. */
+static void drop_shared_jwt_principal(json_t *account, json_t *names, json_t *everyone)
+{
+	const char *name;
+	json_t *other;
+
+	json_object_foreach (everyone, name, other) {
+		if (json_object_get(names, name) == NULL &&
+		    json_equal(json_object_get(account, "jwt_principal"),
+		               json_object_get(other, "jwt_principal")) == 1)
+			(void)json_object_del(account, "jwt_principal");
+	}
 }
 
 static bool belongs_to(json_t *names, const char *candidate, const json_t *account)
@@ -209,6 +227,8 @@ json_t *directory_find_names(const struct directory *directory, const char *user
 				(void)json_object_set(names, name, account);
 		}
 	}
+	json_object_foreach (names, name, account)
+		drop_shared_jwt_principal(account, names, everyone);
 	return names;
 }
 

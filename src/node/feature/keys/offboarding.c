@@ -3,7 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "auth/identity/tables.h"
 #include "auth/upstream_oauth/revocation.h"
+#include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "node/api/api_state.h"
 #include "node/api/host.h"
@@ -39,7 +41,8 @@ static int64_t wall_ms(const struct offboarding *job)
 
 /* --- Planning -------------------------------------------------------------------------------- */
 
-/* Copies the request. If out of memory, the arena is marked as failed. */
+/* Copies the request, whose table is that of id unless it is set. If out of memory, the arena is
+ * marked as failed. */
 static void add_step(struct offboarding *job, enum user_table_id id, struct table_request request)
 {
 	const size_t key_size = strlen(request.key) + 1;
@@ -48,7 +51,8 @@ static void add_step(struct offboarding *job, enum user_table_id id, struct tabl
 
 	if (step == NULL)
 		return;
-	request.table = user_tables[id].table;
+	if (request.table == NULL)
+		request.table = user_tables[id].table;
 	request.key = memcpy(step + 1, request.key, key_size);
 	if (request.value.len > 0)
 		request.value.at =
@@ -78,6 +82,26 @@ static void plan_block(struct offboarding *job, const char *name, json_t *accoun
 	free(text);
 }
 
+/* A node that is down must still learn of a removal whose block is about to be lifted. */
+static void plan_lasting_removal(struct offboarding *job, const struct table_row *block)
+{
+	json_auto_t *principals = block_removed_principals(block);
+	json_auto_t *record = json_parse(block->value);
+	char value[64];
+
+	(void)snprintf(value, sizeof value, "{\"created_ms\":%lld}",
+	               json_get_int(record, "created_ms"));
+	for (size_t i = 0; i < json_array_size(principals); i++)
+		add_step(
+		    job, USER_BLOCKS,
+		    (struct table_request){.table = &removals_table,
+		                           .action = TABLE_PUT,
+		                           .key = json_string_value(json_array_get(principals, i)),
+		                           .value = text_view(value),
+		                           .expires_ms = job->search.now_ms + REMOVAL_KEPT_MS,
+		                           .lifetime_ms = REMOVAL_KEPT_MS});
+}
+
 static bool deletes_from_table(enum offboarding_action action, enum user_table_id id)
 {
 	if (action == OFFBOARDING_UNBLOCK)
@@ -97,8 +121,10 @@ static void plan_deletion(void *arg, enum user_table_id id, const struct table_r
 	if (!deletes_from_table(job->action, id))
 		return;
 	(void)snprintf(key, sizeof key, "%.*s", (int)row->key.len, row->key.at);
-	if (id == USER_BLOCKS)
+	if (id == USER_BLOCKS) {
 		(void)json_object_set_new(job->names, user, json_null());
+		plan_lasting_removal(job, row);
+	}
 	if (id == USER_GRANTS)
 		add_step(job, USER_REVOCATIONS,
 		         revocation_request(key, row->value, job->search.now_ms, revocation_key));

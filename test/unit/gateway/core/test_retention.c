@@ -122,7 +122,7 @@ TEST(last_use_lasts_a_year)
 	struct last_use uses;
 
 	last_use_init(&uses, NULL, &last_use_table);
-	last_use_note(&uses, "alice", &(struct user_identity){.user = "alice"});
+	last_use_note(&uses, "alice", &(struct caller){.identity.user = "alice"});
 	last_use_close(&uses);
 	assert_int_equal(put.lifetime_ms, YEAR_MS);
 	assert_int_equal(put.expires_ms, NOW_MS + YEAR_MS);

@@ -1,0 +1,542 @@
+/* After the type byte, the messages have these fields. A claim is a u64 rank and a node's name, and
+ * each string has a u16 length.
+ *
+ *   HOME_QUERY   u64 query ID, upstream, principal
+ *   HOME_ANSWER  u64 query ID; unless the node cannot tell: u8 can_start, own claim, known claim
+ *   HOME_CLAIM   upstream, principal, claim */
+#include "gateway/placement/home_search.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gateway/core/session.h"
+#include "gateway/core/state.h"
+#include "gateway/frontend/members.h"
+#include "gateway/placement/home_choice.h"
+#include "gateway/placement/policy.h"
+#include "lib/base/alloc.h"
+#include "upstream/catalog.h"
+
+enum {
+	ANSWER_TIMEOUT_US = 2000000,
+	PAUSE_US = 1000000,    /* between two searches or checks that no event calls for */
+	RETRY_US = 30000000,   /* between searches while the original is elsewhere */
+	PROMPT_CHECKS = 16,    /* calls of an instance after which its home is checked at once */
+	LATE_CHECKS = 3,       /* after a call, for a server that writes in the background */
+	SEARCHES_PER_TICK = 4, /* for which no call waits */
+	CHECKS_PER_TICK = 16,  /* likewise */
+	UPSTREAM_NAME_SIZE = 129,
+};
+
+/* A release without these messages never answers, and is waited for only once. */
+enum peer_kind { PEER_UNTRIED, PEER_ANSWERS, PEER_IS_SILENT };
+
+struct peer {
+	uint64_t process;
+	enum peer_kind kind;
+};
+
+struct home_finder {
+	struct gateway *gateway;
+	struct placement_policy *policy;
+	const struct home_search_ops *ops;
+	struct queue searches;
+	struct queue rounds;
+	uint64_t last_query_id;
+	struct peer peers[MEMBERS_MAX]; /* those that serve */
+	size_t n_peers;
+	uint64_t arrivals; /* grows when a node may have more to say than in earlier searches */
+	struct member_names members;
+	struct replica_request members_query;
+	int64_t members_due_us;
+};
+
+/* A search in progress. */
+struct round {
+	struct queue link;
+	struct home_search *search;
+	uint64_t id;
+	int64_t deadline_us;
+	uint64_t awaited[MEMBERS_MAX];
+	size_t n_awaited;
+	struct home_answer answers[MEMBERS_MAX + 1];
+	size_t n_answers;
+};
+
+struct home_search {
+	struct queue link;
+	struct home_finder *finder;
+	struct provider *provider;
+	char principal[MCP_PRINCIPAL_MAX];
+	void *arg;
+	struct round *round; /* owned; NULL unless it waits for answers */
+
+	struct home_choice choice;
+	int64_t own_rank;
+	bool is_outdated;
+	uint64_t arrivals;       /* of the finder, when the last search began */
+	uint64_t advertisements; /* of the policy, likewise */
+	int64_t searched_us;     /* when it ended */
+
+	unsigned calls;
+	unsigned checks_left;
+	int64_t checked_us;
+};
+
+static struct frontend *frontend_of(const struct home_finder *finder)
+{
+	return finder->gateway->frontend;
+}
+
+/* --- Peers ----------------------------------------------------------------------------------- */
+
+static struct peer *find_peer(struct home_finder *finder, uint64_t process)
+{
+	for (size_t i = 0; i < finder->n_peers; i++) {
+		if (finder->peers[i].process == process)
+			return &finder->peers[i];
+	}
+	return NULL;
+}
+
+static void update_peers(struct home_finder *finder)
+{
+	uint64_t serving[MEMBERS_MAX];
+	struct peer peers[MEMBERS_MAX];
+	const size_t n = frontend_peer_list(frontend_of(finder), serving, MEMBERS_MAX);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct peer *known = find_peer(finder, serving[i]);
+
+		peers[i] = known != NULL ? *known : (struct peer){serving[i], PEER_UNTRIED};
+		if (known == NULL)
+			finder->arrivals++;
+	}
+	memcpy(finder->peers, peers, n * sizeof *peers);
+	finder->n_peers = n;
+}
+
+static void on_members(struct replica_request *query, const struct ipc_reply *reply)
+{
+	struct home_finder *finder = CONTAINER_OF(query, struct home_finder, members_query);
+	const size_t before = finder->members.n;
+
+	if (reply->outcome == IPC_DONE && reply->len == sizeof finder->members)
+		memcpy(&finder->members, reply->bytes, reply->len);
+	if (finder->members.n < before)
+		finder->arrivals++;
+}
+
+/* --- Messages -------------------------------------------------------------------------------- */
+
+static void put_claim(struct buf *b, const struct home_claim *claim)
+{
+	buf_u64(b, (uint64_t)claim->rank);
+	buf_text16(b, claim->node);
+}
+
+static bool take_claim(struct cursor *c, struct home_claim *ret)
+{
+	uint64_t rank;
+
+	if (cursor_u64(c, &rank) != ST_OK || cursor_text16(c, ret->node, sizeof ret->node) != ST_OK)
+		return false;
+	ret->rank = (int64_t)rank;
+	return true;
+}
+
+static void put_subject(struct buf *b, const struct home_search *search)
+{
+	buf_text16(b, upstream_name(search->provider));
+	buf_text16(b, search->principal);
+}
+
+/* Returns NULL unless this node has the upstream, with homes. */
+static struct provider *take_subject(const struct home_finder *finder, struct cursor *c,
+                                     char ret_principal[MCP_PRINCIPAL_MAX])
+{
+	const struct upstream_set *upstreams = finder->gateway->config.upstreams;
+	char name[UPSTREAM_NAME_SIZE];
+	struct provider *provider;
+
+	if (upstreams == NULL || cursor_text16(c, name, sizeof name) != ST_OK ||
+	    cursor_text16(c, ret_principal, MCP_PRINCIPAL_MAX) != ST_OK)
+		return NULL;
+	provider = upstream_set_find(upstreams, name, strlen(name));
+	return provider != NULL && upstream_has_homes(provider) ? provider : NULL;
+}
+
+static bool send_message(const struct home_finder *finder, uint64_t process, const struct buf *b)
+{
+	return buf_status(b) == ST_OK &&
+	       frontend_peer_send(frontend_of(finder), process, buf_view(b),
+	                          (struct bytes_view){NULL, 0}) == ST_OK;
+}
+
+/* Returns false if this node's disk fails or does not respond. */
+static bool answer_locally(const struct home_finder *finder, const struct provider *provider,
+                           const char *principal, struct home_answer *ret)
+{
+	*ret =
+	    (struct home_answer){.process = frontend_process_id(frontend_of(finder)),
+	                         .can_start = placement_policy_can_start(finder->policy, provider)};
+	(void)snprintf(ret->own.node, sizeof ret->own.node, "%s",
+	               upstream_set_node_name(finder->gateway->config.upstreams));
+	return upstream_find_home_rank(provider, principal, false, &ret->own.rank) &&
+	       upstream_read_home_claim(provider, principal, &ret->known);
+}
+
+static void on_query(const struct home_finder *finder, uint64_t from, struct cursor *c)
+{
+	AUTO_BUF reply = buf_with_limit(SIZE_MAX);
+	char principal[MCP_PRINCIPAL_MAX];
+	const struct provider *provider;
+	struct home_answer answer;
+	uint64_t id;
+
+	if (cursor_u64(c, &id) != ST_OK)
+		return;
+	buf_u8(&reply, HOME_ANSWER);
+	buf_u64(&reply, id);
+	provider = take_subject(finder, c, principal);
+	if (provider != NULL && answer_locally(finder, provider, principal, &answer)) {
+		buf_u8(&reply, answer.can_start);
+		put_claim(&reply, &answer.own);
+		put_claim(&reply, &answer.known);
+	}
+	(void)send_message(finder, from, &reply);
+}
+
+static void accept_claim(const struct home_finder *finder, const struct provider *provider,
+                         const char *principal, const struct home_claim *claim)
+{
+	upstream_write_home_claim(provider, principal, claim);
+	QUEUE_EACH (struct home_search, search, &finder->searches, link) {
+		if (search->provider == provider && search->choice.original.rank != claim->rank &&
+		    strcmp(search->principal, principal) == 0)
+			search->is_outdated = true;
+	}
+}
+
+static void on_claim(const struct home_finder *finder, struct cursor *c)
+{
+	char principal[MCP_PRINCIPAL_MAX];
+	const struct provider *provider = take_subject(finder, c, principal);
+	struct home_claim claim;
+
+	if (provider != NULL && take_claim(c, &claim))
+		accept_claim(finder, provider, principal, &claim);
+}
+
+static void announce_claim(const struct home_search *search)
+{
+	const struct home_finder *finder = search->finder;
+	const struct home_claim *original = &search->choice.original;
+	AUTO_BUF message = buf_with_limit(SIZE_MAX);
+
+	buf_u8(&message, HOME_CLAIM);
+	put_subject(&message, search);
+	put_claim(&message, original);
+	for (size_t i = 0; i < finder->n_peers; i++)
+		(void)send_message(finder, finder->peers[i].process, &message);
+	accept_claim(finder, search->provider, search->principal, original);
+	if (search->choice.has_copies)
+		frontend_log(frontend_of(finder), LOG_NOTICE,
+		             "MCP server %.64s: %s has files on several nodes; using those on %s. "
+		             "`erlmcp-admin home list` on each node shows the others",
+		             upstream_name(search->provider), search->principal, original->node);
+}
+
+/* --- Rounds ---------------------------------------------------------------------------------- */
+
+static void drop_round(struct home_search *search)
+{
+	if (search->round != NULL)
+		queue_remove(&search->round->link);
+	free(search->round);
+	search->round = NULL;
+}
+
+static void conclude(struct home_search *search)
+{
+	const struct round *round = search->round;
+
+	search->choice = home_choose(round->answers, round->n_answers, &search->finder->members);
+	search->searched_us = frontend_now_us(frontend_of(search->finder));
+	drop_round(search);
+	if (search->choice.is_news)
+		announce_claim(search);
+}
+
+static void complete(struct home_search *search)
+{
+	conclude(search);
+	search->finder->ops->on_complete(search->arg);
+}
+
+/* Returns false if the round was not waiting for the process. */
+static bool stop_awaiting(struct round *round, uint64_t process)
+{
+	for (size_t i = 0; i < round->n_awaited; i++) {
+		if (round->awaited[i] == process) {
+			round->awaited[i] = round->awaited[--round->n_awaited];
+			return true;
+		}
+	}
+	return false;
+}
+
+static struct round *find_round(const struct home_finder *finder, uint64_t id)
+{
+	QUEUE_EACH (struct round, round, &finder->rounds, link) {
+		if (round->id == id)
+			return round;
+	}
+	return NULL;
+}
+
+static void on_answer(struct home_finder *finder, uint64_t from, struct cursor *c)
+{
+	struct home_answer answer = {.process = from};
+	struct peer *peer = find_peer(finder, from);
+	struct round *round;
+	uint8_t can_start = 0;
+	bool is_known;
+	uint64_t id;
+
+	if (cursor_u64(c, &id) != ST_OK)
+		return;
+	is_known = cursor_u8(c, &can_start) == ST_OK && take_claim(c, &answer.own) &&
+	           take_claim(c, &answer.known);
+	answer.can_start = can_start != 0;
+	if (peer != NULL)
+		peer->kind = PEER_ANSWERS;
+	round = find_round(finder, id);
+	if (round == NULL || !stop_awaiting(round, from)) {
+		if (is_known && answer.own.rank != 0)
+			finder->arrivals++;
+		return;
+	}
+	if (is_known)
+		round->answers[round->n_answers++] = answer;
+	if (round->n_awaited == 0)
+		complete(round->search);
+}
+
+void home_finder_on_message(struct home_finder *finder, uint64_t from, struct bytes_view message)
+{
+	struct cursor c = cursor_of(message.at + 1, message.len - 1);
+
+	if (finder->gateway->closing)
+		return;
+	if (message.at[0] == HOME_QUERY)
+		on_query(finder, from, &c);
+	else if (message.at[0] == HOME_ANSWER)
+		on_answer(finder, from, &c);
+	else
+		on_claim(finder, &c);
+}
+
+static void send_queries(struct home_search *search)
+{
+	const struct home_finder *finder = search->finder;
+	AUTO_BUF query = buf_with_limit(SIZE_MAX);
+	struct round *round = search->round;
+
+	buf_u8(&query, HOME_QUERY);
+	buf_u64(&query, round->id);
+	put_subject(&query, search);
+	for (const struct peer *peer = finder->peers; peer < finder->peers + finder->n_peers;
+	     peer++) {
+		if (send_message(finder, peer->process, &query) && peer->kind != PEER_IS_SILENT)
+			round->awaited[round->n_awaited++] = peer->process;
+	}
+}
+
+bool home_search_start(struct home_search *search)
+{
+	struct home_finder *finder = search->finder;
+	struct round *round = xcalloc(1, sizeof *round);
+
+	update_peers(finder);
+	search->round = round;
+	search->is_outdated = false;
+	search->arrivals = finder->arrivals;
+	search->advertisements = placement_policy_count_advertisements(finder->policy);
+	search->choice.process = 0;
+	round->search = search;
+	round->id = ++finder->last_query_id;
+	round->deadline_us = frontend_now_us(frontend_of(finder)) + ANSWER_TIMEOUT_US;
+	queue_push(&finder->rounds, &round->link);
+	send_queries(search);
+	if (answer_locally(finder, search->provider, search->principal, &round->answers[0]))
+		search->own_rank = round->answers[round->n_answers++].own.rank;
+	if (round->n_awaited > 0)
+		return true;
+	conclude(search);
+	return false;
+}
+
+/* Stop waiting for the nodes that have gone or are overdue. Returns whether none is left. */
+static bool give_up_on_peers(struct home_finder *finder, struct round *round, int64_t now_us)
+{
+	for (size_t i = round->n_awaited; i > 0; i--) {
+		struct peer *peer = find_peer(finder, round->awaited[i - 1]);
+
+		if (peer != NULL && now_us < round->deadline_us)
+			continue;
+		if (peer != NULL && peer->kind == PEER_UNTRIED)
+			peer->kind = PEER_IS_SILENT;
+		(void)stop_awaiting(round, round->awaited[i - 1]);
+	}
+	return round->n_awaited == 0;
+}
+
+/* --- Searches -------------------------------------------------------------------------------- */
+
+struct home_search *home_search_new(struct home_finder *finder, struct provider *provider,
+                                    const char *principal, void *arg)
+{
+	struct home_search *search = xcalloc(1, sizeof *search);
+
+	*search = (struct home_search){
+	    .finder = finder, .provider = provider, .arg = arg, .is_outdated = true};
+	(void)snprintf(search->principal, sizeof search->principal, "%s", principal);
+	queue_push(&finder->searches, &search->link);
+	return search;
+}
+
+void home_search_free(struct home_search *search)
+{
+	if (search == NULL)
+		return;
+	drop_round(search);
+	queue_remove(&search->link);
+	free(search);
+}
+
+uint64_t home_search_choose(struct home_search *search, uint64_t avoid)
+{
+	if (search->choice.process == avoid)
+		search->choice.process = 0;
+	return search->choice.process;
+}
+
+bool home_search_has_better_node(const struct home_search *search)
+{
+	return search->choice.process != 0 &&
+	       (search->own_rank == 0 || search->choice.rank < search->own_rank);
+}
+
+enum home_presence home_search_presence(const struct home_search *search)
+{
+	if (search->choice.original.rank == 0)
+		return HOME_NOWHERE;
+	return search->choice.original.rank == search->own_rank ? HOME_HERE : HOME_ELSEWHERE;
+}
+
+bool home_search_is_due(const struct home_search *search)
+{
+	const struct home_finder *finder = search->finder;
+	const int64_t age_us = frontend_now_us(frontend_of(finder)) - search->searched_us;
+
+	if (search->round != NULL)
+		return false;
+	if (search->is_outdated || home_search_has_better_node(search))
+		return true;
+	if (age_us < PAUSE_US)
+		return false;
+	if (search->arrivals != finder->arrivals)
+		return true;
+	if (home_search_presence(search) != HOME_ELSEWHERE)
+		return false;
+	return age_us >= RETRY_US ||
+	       search->advertisements != placement_policy_count_advertisements(finder->policy);
+}
+
+/* The other nodes must learn of the first file before this one can fail. */
+static void check_for_files(struct home_search *search)
+{
+	const bool is_fallback = home_search_presence(search) == HOME_ELSEWHERE;
+	int64_t rank;
+
+	search->checked_us = frontend_now_us(frontend_of(search->finder));
+	if (!upstream_find_home_rank(search->provider, search->principal, is_fallback, &rank) ||
+	    rank == 0)
+		return;
+	search->own_rank = rank;
+	search->checks_left = 0;
+	search->is_outdated = true;
+}
+
+bool home_search_on_call(struct home_search *search)
+{
+	if (search->own_rank != 0)
+		return false;
+	search->checks_left = LATE_CHECKS;
+	if (search->calls < PROMPT_CHECKS) {
+		search->calls++;
+		check_for_files(search);
+	}
+	return search->own_rank != 0;
+}
+
+/* --- The finder ------------------------------------------------------------------------------ */
+
+struct home_finder *home_finder_new(struct gateway *gw, struct placement_policy *policy,
+                                    const struct home_search_ops *ops)
+{
+	struct home_finder *finder = xcalloc(1, sizeof *finder);
+
+	finder->gateway = gw;
+	finder->policy = policy;
+	finder->ops = ops;
+	finder->members_query.on_reply = on_members;
+	queue_init(&finder->searches);
+	queue_init(&finder->rounds);
+	return finder;
+}
+
+void home_finder_free(struct home_finder *finder)
+{
+	free(finder);
+}
+
+static void tick_searches(struct home_finder *finder, int64_t now_us)
+{
+	unsigned searches = 0;
+	unsigned checks = 0;
+
+	QUEUE_EACH (struct home_search, search, &finder->searches, link) {
+		if (search->checks_left > 0 && now_us - search->checked_us >= PAUSE_US &&
+		    checks < CHECKS_PER_TICK) {
+			checks++;
+			search->checks_left--;
+			check_for_files(search);
+		}
+		if (searches < SEARCHES_PER_TICK && home_search_is_due(search) &&
+		    finder->ops->on_due(search->arg))
+			searches++;
+	}
+}
+
+void home_finder_tick(struct home_finder *finder)
+{
+	struct frontend *f = frontend_of(finder);
+	const int64_t now_us = frontend_now_us(f);
+
+	if (finder->last_query_id == 0)
+		return;
+	update_peers(finder);
+	if (finder->members_query.id == 0 && now_us >= finder->members_due_us) {
+		finder->members_due_us = now_us + PAUSE_US;
+		frontend_query_node(f, &finder->members_query, TO_NODE_MEMBERS, NULL, 0);
+	}
+	QUEUE_EACH (struct round, round, &finder->rounds, link) {
+		if (give_up_on_peers(finder, round, now_us))
+			complete(round->search);
+	}
+	if (frontend_is_serving(f))
+		tick_searches(finder, now_us);
+}

@@ -1,0 +1,297 @@
+#include "upstream/process/homes.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <openssl/evp.h>
+
+#include "lib/base/alloc.h"
+#include "lib/base/json_text.h"
+#include "lib/base/text.h"
+#include "lib/os/path_io.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/process/disk_quota.h"
+
+/* --- Operations on helper threads ------------------------------------------------------------ */
+
+/* A path_io_fn has one string argument, so a value travels as a further component of the path. The
+ * operations that write can be repeated, or finish late, without harm. */
+static const char *split_off_last(char *path)
+{
+	char *slash = strrchr(path, '/');
+
+	*slash = '\0';
+	return slash + 1;
+}
+
+static int read_first_line(const char *path, int option, struct buf *b)
+{
+	FILE *file = fopen(path, "re");
+	char line[PATH_MAX];
+	bool has_line;
+
+	(void)option;
+	if (file == NULL)
+		return errno;
+	has_line = fgets(line, sizeof line, file) != NULL;
+	(void)fclose(file);
+	if (!has_line)
+		return ENODATA;
+	buf_bytes(b, line, strcspn(line, "\n"));
+	return 0;
+}
+
+/* request is ENTRY/REMOVAL. */
+static int read_rank(const char *request, int is_fallback, struct buf *b)
+{
+	char entry[PATH_MAX];
+	int64_t removal_ms;
+	int64_t rank = 0;
+	int error = 0;
+
+	(void)snprintf(entry, sizeof entry, "%s", request);
+	removal_ms = strtoll(split_off_last(entry), NULL, 10);
+	if (!home_entry_predates(entry, removal_ms))
+		error = home_entry_rank(entry, is_fallback != 0, &rank);
+	buf_printf(b, "%" PRId64, rank);
+	return error;
+}
+
+/* request is DIRECTORY/NAME. A missing fact is empty. */
+static int read_fact(const char *request, int option, struct buf *b)
+{
+	char directory[PATH_MAX];
+	char value[HOME_FACT_SIZE];
+	const char *name;
+	int error;
+
+	(void)option;
+	(void)snprintf(directory, sizeof directory, "%s", request);
+	name = split_off_last(directory);
+	error = home_fact_read(directory, name, value);
+	buf_printf(b, "%s", value);
+	return error == ENOENT ? 0 : error;
+}
+
+/* request is ENTRY/NAME/VALUE. */
+static int create_fact(const char *request, int option, struct buf *b)
+{
+	char entry[PATH_MAX];
+	const char *value;
+	const char *name;
+
+	(void)option;
+	(void)b;
+	(void)snprintf(entry, sizeof entry, "%s", request);
+	value = split_off_last(entry);
+	name = split_off_last(entry);
+	return home_fact_create(entry, name, value);
+}
+
+/* request is HOMES/HOME_CLAIMS_DIRECTORY/ID/VALUE, with an empty value to delete the claim. */
+static int write_claim(const char *request, int option, struct buf *b)
+{
+	char claims[PATH_MAX];
+	char root[PATH_MAX];
+	const char *value;
+	const char *id;
+
+	(void)option;
+	(void)b;
+	(void)snprintf(claims, sizeof claims, "%s", request);
+	value = split_off_last(claims);
+	id = split_off_last(claims);
+	(void)snprintf(root, sizeof root, "%s", claims);
+	(void)split_off_last(root);
+	(void)mkdir(root, S_IRWXU);
+	(void)mkdir(claims, S_IRWXU);
+	return home_fact_replace(claims, id, value[0] == '\0' ? NULL : value);
+}
+
+/* An operation on the path DIRECTORY/ID/SUFFIX in upstream_home_dir. directory and suffix are
+ * empty, or begin with a slash. */
+struct operation {
+	path_io_fn *fn;
+	int option;
+	const char *directory;
+	const char *suffix;
+};
+
+static int run_for_principal(struct homes *homes, const struct upstream *up, const char *principal,
+                             struct operation operation, char ret[HOME_FACT_SIZE])
+{
+	const char *root = up->set->options.sandbox.homes;
+	AUTO_BUF result = buf_with_limit(HOME_FACT_SIZE);
+	int error = homes_load_origin(homes, root);
+	char request[PATH_MAX];
+	char id[HOME_ID_SIZE];
+
+	ret[0] = '\0';
+	if (error != 0)
+		return error;
+	if (!homes_compute_id(homes, up, HOME_KIND_PRINCIPAL, text_view(principal), id))
+		return ENOMEM;
+	if (snprintf(request, sizeof request, "%s%s/%s%s", root, operation.directory, id,
+	             operation.suffix) >= PATH_MAX)
+		return ENAMETOOLONG;
+	error = path_io_run(operation.fn, request, operation.option, &result);
+	if (error == 0 && result.len > 0)
+		(void)snprintf(ret, HOME_FACT_SIZE, "%.*s", (int)result.len, (char *)result.base);
+	return error;
+}
+
+/* --- Names ----------------------------------------------------------------------------------- */
+
+void homes_close(struct homes *homes)
+{
+	free(homes->origin);
+	json_decref(homes->removals);
+}
+
+int homes_load_origin(struct homes *homes, const char *directory)
+{
+	AUTO_BUF origin = buf_with_limit(SIZE_MAX);
+	char path[PATH_MAX];
+	int error;
+
+	if (homes->origin != NULL)
+		return 0;
+	(void)snprintf(path, sizeof path, "%s/" HOME_ORIGIN_FILE, directory);
+	error = path_io_run(read_first_line, path, 0, &origin);
+	if (error == ENOENT || error == ENOTDIR) {
+		homes->origin = xstrdup(directory);
+		return 0;
+	}
+	if (error != 0)
+		return error;
+	if (buf_text(&origin) == NULL)
+		return ENOMEM;
+	homes->origin = xstrdup(buf_text(&origin));
+	return 0;
+}
+
+const char *homes_origin(const struct homes *homes)
+{
+	return homes->origin == NULL ? "" : homes->origin;
+}
+
+/* The names are stored, so a change of this hash would strand every user's files. */
+bool homes_compute_id(const struct homes *homes, const struct upstream *up, const char *kind,
+                      struct bytes_view owner, char ret[HOME_ID_SIZE])
+{
+	unsigned char hash[EVP_MAX_MD_SIZE] = {0};
+	AUTO_BUF key = buf_with_limit(SIZE_MAX);
+	bool is_done;
+
+	buf_printf(&key, "%s\n%zu:%s%s\n", homes_origin(homes), strlen(up->config->name),
+	           up->config->name, kind);
+	buf_bytes(&key, owner.at, owner.len);
+	is_done = buf_status(&key) == ST_OK &&
+	          EVP_Digest(key.base, key.len, hash, NULL, EVP_sha256(), NULL) == 1;
+	hex_encode(hash, HOME_ID_SIZE / 2, ret);
+	return is_done;
+}
+
+const char *homes_name_of(const char *principal)
+{
+	return text_starts_with(principal, "user:") ? principal + strlen("user:") : principal;
+}
+
+/* --- Removals -------------------------------------------------------------------------------- */
+
+bool homes_add_removal(struct homes *homes, const char *principal, int64_t removal_ms)
+{
+	char owner[HOME_OWNER_SIZE];
+
+	if (removal_ms <= homes_find_removal(homes, principal))
+		return false;
+	if (homes->removals == NULL)
+		homes->removals = json_object();
+	disk_quota_principal_id(principal, owner);
+	(void)json_object_set_new(homes->removals, owner, json_integer(removal_ms));
+	return true;
+}
+
+int64_t homes_find_removal(const struct homes *homes, const char *principal)
+{
+	char owner[HOME_OWNER_SIZE];
+
+	if (principal == NULL || homes->removals == NULL)
+		return 0;
+	disk_quota_principal_id(principal, owner);
+	return json_get_int(homes->removals, owner);
+}
+
+void homes_list_removals(const struct homes *homes, struct buf *b)
+{
+	const char *owner;
+	json_t *removal_ms;
+
+	json_object_foreach (homes->removals, owner, removal_ms)
+		buf_printf(b, "%s %lld\n", owner, json_integer_value(removal_ms));
+}
+
+/* --- Ranks and claims ------------------------------------------------------------------------ */
+
+/* An operator could not tell otherwise whose home an earlier release has left on this node. */
+static void add_name(struct homes *homes, const struct upstream *up, const char *principal,
+                     const char *fact, const char *name)
+{
+	char suffix[HOME_FACT_SIZE];
+	char ignored[HOME_FACT_SIZE];
+
+	(void)snprintf(suffix, sizeof suffix, "/%s/%s", fact, name);
+	if (strchr(name, '/') == NULL)
+		(void)run_for_principal(homes, up, principal,
+		                        (struct operation){create_fact, 0, "", suffix}, ignored);
+}
+
+int homes_find_rank(struct homes *homes, const struct upstream *up, const char *principal,
+                    bool is_fallback, int64_t *ret)
+{
+	char value[HOME_FACT_SIZE];
+	char suffix[32];
+	int error;
+
+	(void)snprintf(suffix, sizeof suffix, "/%" PRId64, homes_find_removal(homes, principal));
+	error = run_for_principal(homes, up, principal,
+	                          (struct operation){read_rank, is_fallback, "", suffix}, value);
+	*ret = strtoll(value, NULL, 10);
+	if (*ret < 0) {
+		add_name(homes, up, principal, HOME_FACT_SERVER, up->config->name);
+		add_name(homes, up, principal, HOME_FACT_USER, homes_name_of(principal));
+	}
+	return error;
+}
+
+int homes_read_claim(struct homes *homes, const struct upstream *up, const char *principal,
+                     struct home_claim *ret)
+{
+	char value[HOME_FACT_SIZE];
+	const int error = run_for_principal(
+	    homes, up, principal, (struct operation){read_fact, 0, "/" HOME_CLAIMS_DIRECTORY, ""},
+	    value);
+
+	*ret = home_claim_decode(value, homes_find_removal(homes, principal));
+	return error;
+}
+
+int homes_write_claim(struct homes *homes, const struct upstream *up, const char *principal,
+                      const struct home_claim *claim)
+{
+	char suffix[HOME_FACT_SIZE] = "/";
+	char ignored[HOME_FACT_SIZE];
+
+	if (strchr(claim->node, '/') != NULL)
+		return EINVAL;
+	if (claim->rank != 0)
+		(void)snprintf(suffix, sizeof suffix, "/%" PRId64 " %" PRId64 " %s",
+		               homes_find_removal(homes, principal), claim->rank, claim->node);
+	return run_for_principal(
+	    homes, up, principal,
+	    (struct operation){write_claim, 0, "/" HOME_CLAIMS_DIRECTORY, suffix}, ignored);
+}

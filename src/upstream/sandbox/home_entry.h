@@ -1,0 +1,100 @@
+/* The entries of upstream_home_dir, as the launcher, the disk monitor, the node and erlmcp-admin
+ * see them.
+ *
+ * An entry contains the directories "home" and "tmp", which a server controls, and facts about
+ * them, which it cannot reach. A fact is a symbolic link whose target is the value, so that it is
+ * written atomically. Each process that uses an entry holds a shared lock on it, and its
+ * modification time is the time of last use.
+ *
+ * A user's files are whatever "home" holds apart from caches and from the files of a package. They
+ * are deleted only after home_entry_discard(), which has two callers: the launcher, for a recorded
+ * removal of the user, and `erlmcp-admin home clear`.
+ *
+ * All functions block on disk I/O, and may be called on any thread. */
+#ifndef UPSTREAM_SANDBOX_HOME_ENTRY_H
+#define UPSTREAM_SANDBOX_HOME_ENTRY_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The SANDBOX_OWNER_ID. */
+#define HOME_FACT_OWNER "owner"
+/* The SANDBOX_REMOVAL when the entry was created, which tells the holders of one name apart. An
+ * entry without it has been used only by releases that made a home wherever a call arrived. */
+#define HOME_FACT_REMOVAL "removal"
+/* See home_entry_rank(). */
+#define HOME_FACT_RANK "rank"
+/* The names of the upstream and of the user, for operators. */
+#define HOME_FACT_SERVER "server"
+#define HOME_FACT_USER   "user"
+
+/* How the name of a discarded entry begins. */
+#define HOME_DISCARDED_PREFIX "removed-"
+
+/* A file beside the entries, whose only line is the SANDBOX_ORIGIN. */
+#define HOME_ORIGIN_FILE ".origin"
+/* A directory beside the entries. It has a fact for each entry whose user has files on any node,
+ * with the entry's name. The value is "REMOVAL RANK NODE", for the node with the original. */
+#define HOME_CLAIMS_DIRECTORY ".claims"
+
+enum {
+	HOME_OWNER_SIZE = 33, /* of a SANDBOX_OWNER_ID, including the NUL */
+	HOME_NODE_SIZE = 256, /* of a node's name, likewise */
+	HOME_FACT_SIZE = 512, /* of a value, likewise */
+};
+
+/* Which node has the original of a user's files for one upstream. */
+struct home_claim {
+	int64_t rank; /* of that node's entry; 0 if no node is known to have files */
+	char node[HOME_NODE_SIZE];
+};
+
+/* Write the ID of a principal, or of an upstream, as a SANDBOX_OWNER_ID, given the first half of
+ * the SHA-256 digest of its name. */
+void home_owner_encode(const uint8_t digest[HOME_OWNER_SIZE / 2], bool is_principal,
+                       char ret[HOME_OWNER_SIZE]);
+
+/* Read a fact of the entry or directory at a path. Returns 0, or an errno value and "". */
+int home_fact_read(const char *entry, const char *name, char ret[HOME_FACT_SIZE]);
+/* Write a fact unless it exists. Returns 0 in both cases, or an errno value. */
+int home_fact_create(const char *entry, const char *name, const char *value);
+/* Write a fact, or delete it if value is NULL. Returns 0 or an errno value. */
+int home_fact_replace(const char *entry, const char *name, const char *value);
+
+/* Decode the value of a fact in HOME_CLAIMS_DIRECTORY. The result is zero if it is malformed, or
+ * older than the user's removal at the Unix time removal_ms. */
+struct home_claim home_claim_decode(const char *value, int64_t removal_ms);
+
+/* Return whether the entry belongs to a principal, or may do so because that cannot be read. */
+bool home_entry_has_user(const char *entry);
+
+/* Return whether the entry was created before its user's removal at the Unix time removal_ms.
+ * Returns false if that is 0, and on any error. */
+bool home_entry_predates(const char *entry, int64_t removal_ms);
+
+/* Return whether no process may start in the entry, because its owner is over the disk quota. */
+bool home_entry_is_over_quota(const char *entry);
+/* Change that. It is kept in the entry's mode, so it works on a full disk. */
+void home_entry_set_over_quota(const char *entry, bool is_over_quota);
+
+/* Store the rank of an entry in *ret, or 0 if it is missing or has never had a user's files.
+ *
+ * Of the entries of one user and upstream on different nodes, the one with the lowest rank is the
+ * original. A rank is stored when files are first seen, and never changes. Entries without a
+ * HOME_FACT_REMOVAL come first, the most recently written leading. The others follow in the order
+ * in which they got files, and last come those for which is_fallback was true then, so that a wrong
+ * clock cannot promote one. Returns 0 or an errno value. */
+int home_entry_rank(const char *entry, bool is_fallback, int64_t *ret);
+
+/* Delete the contents of "tmp" and of the caches in "home", as far as possible. */
+void home_entry_clear_caches(const char *entry);
+
+/* Give the entry a name that begins with HOME_DISCARDED_PREFIX, and write its path to ret. No new
+ * process can use it then, and the next sweep deletes it. Returns 0 or an errno value. */
+int home_entry_discard(const char *entry, char ret[PATH_MAX]);
+
+/* Delete a whole entry. Returns 0 or an errno value; the facts remain if any files do. */
+int home_entry_delete(const char *entry);
+
+#endif

@@ -1,0 +1,254 @@
+"""A server's files stay with their user. See "Home directories" in doc/guides/sandbox.md."""
+
+import json
+import os
+import pathlib
+import shutil
+import time
+
+import pytest
+
+import team
+from gateway import Gateway, rewrite
+from host import previous_release
+from identity_provider import Provider
+from lab import WAIT_TIMEOUT_S, wait_until
+from sandbox_cluster import prepare_hostile_server
+
+ABSENT = "are absent until it can return"
+LOAD = "result = open('notes').read() if os.path.exists('notes') else 'none'"
+CACHE = "os.makedirs('.cache/tool', exist_ok=True); open('.cache/tool/index', 'w')"
+DAY_S = 86400
+
+
+def cluster(n_nodes):
+    """Return an unstarted cluster. The server a has an instance per session, and u one per user."""
+    lab = Gateway(n_nodes)
+    _, entry = prepare_hostile_server(lab)
+    rewrite(lab, a=entry(state="session"), u=entry(state="user"))
+    return lab
+
+
+def run(user, code, server="a"):
+    """Return all texts of the result, which include any note."""
+    response = user.request("tools/call", name=f"{server}_run", arguments={"code": code})
+    assert "result" in response, response
+    return " ".join(item["text"] for item in response["result"]["content"])
+
+
+def save(user, text, server="a"):
+    assert run(user, f"open('notes', 'w').write('{text}')", server).startswith("ok")
+
+
+def visit(user, node):
+    """Return a new session of the user, through a node."""
+    return team.User(node, user.name, user.key).initialize()
+
+
+def notes(node):
+    return sorted(path.read_text() for path in pathlib.Path(node.data).glob("homes/*/*/notes"))
+
+
+def homes(node, *arguments):
+    return json.loads(node.admin("home", "list", *arguments, "--json").text)
+
+
+def start(*nodes):
+    for node in nodes:
+        node.start()
+    wait_until(
+        lambda: all(node.status().get("serving") for node in nodes), WAIT_TIMEOUT_S, "they serve"
+    )
+
+
+def wait_for_notes(user, text, server="a"):
+    """A node is ready a moment before the others know."""
+    wait_until(
+        lambda: run(user, LOAD, server).startswith(f"ok {text}"), WAIT_TIMEOUT_S, f"{text} is read"
+    )
+
+
+@pytest.fixture(name="three", scope="module")
+def three_nodes():
+    with cluster(3) as lab:
+        yield lab.serve("a", "u")
+
+
+def test_files_do_not_fork(three):
+    """a session through any node finds the user's files, and one with only caches stays there"""
+    first, *others = three.nodes
+    alice = team.User(first, "alice").initialize()
+    early = visit(alice, others[0])
+    assert run(early, LOAD) == "ok none"
+    save(alice, "of alice")
+    for node in others:
+        assert run(visit(alice, node), LOAD) == "ok of alice"
+    wait_for_notes(early, "of alice")
+
+    bob = team.User(first, "bob")
+    for node in three.nodes:
+        home = run(visit(bob, node), f"{CACHE}; result = os.getcwd()")
+        assert home.startswith(f"ok {os.path.realpath(node.data)}/")
+        assert [home["status"] for home in homes(node, "bob")] == ["only caches"]
+
+
+@pytest.mark.parametrize("server", ["a", "u"])
+def test_node_with_the_files_is_drained(three, server):
+    """the instance moves with a note, its new home is kept, and it returns"""
+    first, second, _ = three.nodes
+    carol = team.User(first, f"carol-{server}").initialize()
+    save(carol, "original", server)
+    first.admin("drain")
+    carol.node = second
+    text = run(carol, LOAD, server)
+    assert text.startswith("ok none")
+    assert ABSENT in text
+    save(carol, "meanwhile", server)
+    first.admin("drain", "--cancel")
+    wait_for_notes(carol, "original", server)
+    assert run(visit(carol, second), LOAD, server) == "ok original"
+    (copy,) = [home for node in three.others(first) for home in homes(node, carol.name)]
+    assert (copy["status"], copy["original_node"]) == ("set aside", first.name)
+    assert pathlib.Path(copy["path"], "notes").read_text(encoding="utf-8") == "meanwhile"
+
+
+def test_node_with_the_files_is_down(three):
+    """a new session is told, also after the others restart, and a removal reaches the node later"""
+    first, second, third = three.nodes
+    dave, alex = (team.User(first, name).initialize() for name in ("dave", "alex"))
+    save(dave, "of dave")
+    save(alex, "of the first alex")
+    for node in three.nodes:
+        node.kill9()
+    start(second, third)
+    session = visit(dave, second)
+    text = run(session, LOAD)
+    assert text.startswith("ok none")
+    assert ABSENT in text
+    assert "restarted" not in text
+    save(session, "second choice")
+    wait_for_notes(visit(dave, third), "second choice")
+
+    second.admin("user", "remove", "alex")
+    second.admin("user", "unblock", "alex")
+    alex = team.User(second, "alex").initialize()
+    assert run(alex, LOAD) == "ok none"
+    save(alex, "of the next alex")
+
+    start(first)
+    wait_for_notes(session, "of dave")
+    wait_until(lambda: "of the first alex" not in notes(first), WAIT_TIMEOUT_S, "the deletion")
+    assert run(visit(alex, first), LOAD) == "ok of the next alex"
+    assert "second choice" in notes(second)
+
+
+def test_homes_of_the_previous_release():
+    """of several homes, the most recently written is used after a rolling upgrade, and all are kept"""
+    with cluster(3) as lab:
+        current = lab.nodes[0].release
+        for node in lab.nodes:
+            node.release = previous_release()
+        first, second, third = lab.serve("a", "u").nodes
+        alice, gone = team.User(first, "alice"), team.User(first, "gone").initialize()
+        save(gone, "of a removed user")
+        first.admin("user", "remove", "gone")
+        save(visit(alice, first), "older")
+        save(visit(alice, third), "newer")
+        for node in lab.nodes:
+            node.stop(drain=False)
+            node.release = current
+            start(node)
+            if node is first:
+                # It cannot ask the others yet, and that must not promote its own home.
+                save(visit(alice, first), "older, and changed")
+        lab.wait_ready()
+        wait_for_notes(visit(alice, second), "newer")
+        assert run(visit(alice, first), LOAD) == "ok newer"
+        assert notes(first) == ["older, and changed"]
+        (copy,) = homes(first, "alice")
+        assert (copy["server"], copy["status"]) == ("a", "set aside")
+        assert any(node.log.grep("user:alice has files on several nodes") for node in lab.nodes)
+
+
+def test_files_outlast_a_holiday_and_a_move():
+    """only caches and homes without files expire, the directory can move, and a restore deletes nothing"""
+    with cluster(1) as lab:
+        (node,) = lab.serve("a", "u").nodes
+        backup = os.path.join(lab.directory, "backup")
+        node.admin("backup", backup)
+        alice, bob, eve = (team.User(node, name).initialize() for name in ("alice", "bob", "eve"))
+        save(alice, "of alice")
+        for user in alice, bob:
+            run(user, CACHE + "; open(os.environ['TMPDIR'] + '/scratch', 'w')")
+        run(alice, "os.makedirs('precious/mod'); open('precious/mod/file', 'w')")
+        (of_alice,) = homes(node, "alice")
+        precious = os.path.join("../../..", of_alice["id"], "home", "precious")
+        run(eve, f"os.mkdir('go'); os.symlink('{precious}', 'go/pkg')")
+        node.stop(drain=False)
+
+        moved = pathlib.Path(lab.directory, "moved")
+        shutil.move(os.path.join(node.data, "homes"), moved)
+        lab.settings["ERLMCP_UPSTREAM_HOME_DIR"] = str(moved)
+        for entry in moved.glob("[!.]*"):
+            os.utime(entry, (time.time() - 15 * DAY_S,) * 2)
+        node.wipe()
+        node.admin("restore", backup)
+        lab.serve("a", "u")
+        wait_until(
+            lambda: not [*moved.glob("*/home/.cache/tool"), *moved.glob("*/tmp/scratch")]
+            and not homes(node, "bob"),
+            WAIT_TIMEOUT_S,
+            "the caches expire",
+        )
+        alice = team.User(node, "alice").initialize()
+        assert run(alice, "open('precious/mod/file');" + LOAD) == "ok of alice"
+
+
+def test_removal_and_clearing():
+    """a removal deletes only that user's files, and an operator can delete an unused home"""
+    with cluster(1) as lab:
+        (node,) = lab.serve("a", "u").nodes
+        alex, bob = (team.User(node, name).initialize() for name in ("alex", "bob"))
+        for user in alex, bob:
+            save(user, f"of {user.name}")
+            save(user, f"of {user.name}", "u")
+        node.admin("user", "remove", "alex")
+        wait_until(lambda: notes(node) == ["of bob"] * 2, WAIT_TIMEOUT_S, "the deletion")
+        node.admin("user", "unblock", "alex")
+        alex = team.User(node, "alex").initialize()
+        assert run(alex, LOAD) == "ok none"
+        assert run(alex, LOAD, "u").startswith("ok none")
+        save(alex, "of the next alex")
+
+        home = next(home["id"] for home in homes(node, "bob") if home["server"] == "u")
+        assert "a server is using it" in node.admin("home", "clear", home, code=1).stderr
+        assert "no such home" in node.admin("home", "clear", "..", code=1).stderr
+        node.stop(drain=False)
+        lab.serve("a", "u")
+        assert f"{home}  bob" in node.admin("home", "list").text
+        node.admin("home", "clear", home)
+        assert notes(node) == ["of bob", "of the next alex"]
+        assert "clear_home" in node.admin("calls").text
+        assert run(visit(alex, node), LOAD) == "ok of the next alex"
+
+
+def test_removal_of_a_token_holder():
+    """the files of a user with a JWT are deleted, but not for the removal of a former name"""
+
+    def holder(name, subject):
+        user = team.User(node, name, provider.token(sub=subject, nickname=name)).initialize()
+        wait_until(
+            lambda: name in node.admin("user", "list").text, WAIT_TIMEOUT_S, "a recorded use"
+        )
+        return user
+
+    with cluster(1) as lab, Provider(lab, "https://gw.example/mcp") as provider:
+        lab.settings["ERLMCP_OAUTH_USER_CLAIM"] = "nickname"
+        (node,) = lab.serve("a", "u").nodes
+        save(holder("maiden", "1"), "of the renamed")
+        renamed = holder("married", "1")
+        save(holder("leaver", "2"), "of the leaver")
+        node.admin("user", "remove", "maiden")
+        node.admin("user", "remove", "leaver")
+        wait_until(lambda: "of the leaver" not in notes(node), WAIT_TIMEOUT_S, "the deletion")
+        assert run(renamed, LOAD) == "ok of the renamed"
