@@ -7,6 +7,7 @@
 #include "lib/http/io/fetch.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/config/config.h"
+#include "upstream/config/findings.h"
 
 /* A ping creates no session. Only the headers of the response matter. */
 static void request_challenge(struct http_fetch *fetch, const struct upstream_config *config)
@@ -48,9 +49,9 @@ static void discover_server(struct http_fetch *fetch, const struct upstream_conf
 			discovery_on_response(&discovery, fetch->code, buf_view(&fetch->body));
 	}
 	if (discovery.server == NULL)
-		upstream_log(config, UPSTREAM_LOG_WARNING,
-		             "users cannot connect: %s; see doc/reference/oauth-options.md",
-		             discovery.error);
+		upstream_config_warn(config, UPSTREAM_LOG_WARNING, "oauth",
+		                     "see doc/reference/oauth-options.md",
+		                     "users cannot connect: %s", discovery.error);
 	discovery_close(&discovery);
 }
 
@@ -60,16 +61,16 @@ void upstream_check_login(const struct upstream_config *config, const struct htt
 
 	request_challenge(&fetch, config);
 	if (fetch.code == 0 || fetch.code / 100 == 3 || fetch.code == 429 || fetch.code >= 500)
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
-		    "cannot check whether it needs a login: %s; check \"url\" and try again",
+		upstream_config_warn(
+		    config, UPSTREAM_LOG_WARNING, "url", "check \"url\" and try again",
+		    "cannot check whether it needs a login: %s",
 		    fetch.code == 0 ? fetch.failure : "it redirects or is unavailable");
 	else if (config->login != NULL ||
 	         (fetch.code == 401 && strcasestr(fetch.challenge, "Bearer") != NULL))
 		discover_server(&fetch, config, guard);
 	else if (fetch.code == 401)
-		upstream_log(config, UPSTREAM_LOG_WARNING,
-		             "it responds with HTTP 401 and offers no login; check the credentials "
-		             "in its entry");
+		upstream_config_warn(config, UPSTREAM_LOG_WARNING, "url",
+		                     "check the credentials in its entry",
+		                     "it responds with HTTP 401 and offers no login");
 	http_fetch_close(&fetch);
 }

@@ -299,6 +299,9 @@ MARKED_FILES = {
         "env": {"A": 1}, // invalid
         "timeout": 0, // invalid
         "memorx": 1}, // invalid
+  "schema": {"command": ["true"],
+             "description": 1, // invalid
+             "inputSchema": {"type": "array"}}, // invalid
   "b": 1 // invalid
 }}""",
 }
@@ -311,7 +314,7 @@ def errors_of_file(lab, kind, text):
     done = lab.nodes[0].run("erlmcp", "validate", "--json", f"--mcp-{kind}-file", str(path))
     assert done.returncode == 78, done.stdout + done.stderr
     return sorted(
-        (problem["line"], "unresolved" if problem["unresolved"] else "invalid")
+        (problem["line"] or 0, "unresolved" if problem["unresolved"] else "invalid")
         for problem in json.loads(done.stdout)["problems"]
         if problem["severity"] == "error"
     )
@@ -330,8 +333,10 @@ def test_all_errors_at_their_lines(kind):
 
 
 def test_many_servers():
-    """the mistake after 10,000 servers is found, although each of them has a warning"""
-    entries = [f'"s.{number}": {{"command": "x", "note": 1}},' for number in range(10000)]
+    """the mistake after 10,000 servers is found, although each lacks a variable and has a warning"""
+    entries = [f'"s.{number}": {{"command": "${{UNSET}}", "note": 1}},' for number in range(10000)]
     text = "\n".join(['{"mcpServers": {', *entries, '"last": {"command": 1}}}'])
     with Gateway() as lab:
-        assert (10002, "invalid") in errors_of_file(lab, "servers", text)
+        errors = errors_of_file(lab, "servers", text)
+    assert errors[-1] == (10002, "invalid")
+    assert errors[0] == (0, "invalid"), "it says that the list is cut short"

@@ -15,13 +15,16 @@ void error_list_clear(struct error_list *list)
 /* Return the zeroed place of a new error with this code. */
 static struct error *next_slot(struct error_list *list, enum status code)
 {
-	const bool sets_status = list->n == 0 || (code == ST_INVALID && list->status != ST_INVALID);
+	const size_t n_alike = code == ST_INVALID ? list->n_invalid : list->n - list->n_invalid;
 
 	error_clear(&list->dropped);
-	if (sets_status)
-		list->status = code;
-	if (list->n >= ERROR_LIST_MAX && !sets_status)
+	if (n_alike == ERROR_LIST_MAX) {
+		list->is_cut = true;
 		return &list->dropped;
+	}
+	if (list->n == 0 || code == ST_INVALID)
+		list->status = code;
+	list->n_invalid += code == ST_INVALID;
 	list->items = xreallocarray(list->items, list->n + 1, sizeof *list->items);
 	list->items[list->n] = (struct error){0};
 	return &list->items[list->n++];
@@ -81,6 +84,7 @@ void error_add_all(struct error_list *list, const char *label, const struct erro
 {
 	for (size_t i = 0; i < other->n; i++)
 		(void)error_add_copy(list, label, &other->items[i]);
+	list->is_cut = list->is_cut || other->is_cut;
 }
 
 bool error_list_concerns(const struct error_list *list, const char *key)

@@ -9,7 +9,7 @@
 
 #include "lib/base/error.h"
 
-/* A list with this many errors drops further ones, except its first with the code ST_INVALID. */
+/* A list keeps this many errors with the code ST_INVALID, and as many others. */
 enum { ERROR_LIST_MAX = 1000 };
 
 /* One step of the path to the member that is being read. */
@@ -24,6 +24,8 @@ struct error_scope {
 struct error_list {
 	struct error *items; /* owned, in the order in which they were added */
 	size_t n;
+	size_t n_invalid;     /* those among them with the code ST_INVALID */
+	bool is_cut;          /* some did not fit */
 	enum status status;   /* ST_INVALID if any error has that code, or else that of the first */
 	struct error dropped; /* the latest error, if it did not fit */
 	const struct error_scope *scope;

@@ -43,6 +43,14 @@ void config_problems_add_errors(const struct config_problems *p, struct error_li
 		config_problems_add_error(p, is_unresolved ? PROBLEM_UNRESOLVED : PROBLEM_ERROR,
 		                          error);
 	}
+	if (errors->is_cut) {
+		const struct config_problems rest = {p->list, p->setting, p->file,
+		                                     "fix these and check again"};
+
+		config_problems_add(
+		    &rest, errors->status == ST_INVALID ? PROBLEM_ERROR : PROBLEM_UNRESOLVED, 0,
+		    "the file has more errors than can be listed");
+	}
 }
 
 void config_problems_add_warnings(const struct config_problems *p, struct error_list *warnings)

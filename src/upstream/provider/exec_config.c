@@ -6,6 +6,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/spelling.h"
+#include "mcp/definition.h"
 #include "upstream/provider/exec_internal.h"
 #include "upstream/provider/jsonc.h"
 
@@ -168,6 +169,25 @@ static json_t *build_definition(json_t *entry, const char *name_key, const char 
 	return definition;
 }
 
+/* Invalid members are removed, so that catalog_add() goes on to its other checks. */
+static void check_definition(json_t *definition, struct error_list *errors)
+{
+	const char *key;
+	json_t *value;
+	void *next;
+
+	json_object_foreach_safe(definition, next, key, value)
+	{
+		json_auto_t *member = json_pack("{s:O}", key, value);
+		const char *problem = definition_check(member);
+
+		if (problem == NULL)
+			continue;
+		error_add(errors, key, "%s", problem);
+		(void)json_object_del(definition, key);
+	}
+}
+
 struct section {
 	const char *name; /* top-level key in the tools file */
 	enum catalog_kind kind;
@@ -194,9 +214,16 @@ static void add_entry(struct exec_provider *p, const struct section *section, co
 	if (section->kind != CATALOG_TOOL && section->kind != CATALOG_PROMPT &&
 	    json_object_get(o.definition, "name") == NULL)
 		(void)json_object_set_new(o.definition, "name", json_string(name));
+	check_definition(o.definition, errors);
 	st = catalog_add(catalog, &o, reason);
-	if (st != ST_OK)
-		error_add(errors, NULL, "%s", reason[0] == '\0' ? status_text(st) : reason);
+	if (st != ST_OK) {
+		/* Of a tool's members, it checks only "inputSchema" and "execution". */
+		const bool is_schema = st == ST_INVALID && section->kind == CATALOG_TOOL &&
+		                       json_object_get(entry, "execution") == NULL;
+
+		error_add(errors, is_schema ? "inputSchema" : NULL, "%s",
+		          reason[0] == '\0' ? status_text(st) : reason);
+	}
 	json_decref(o.definition);
 }
 
