@@ -7,6 +7,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/budget.h"
 #include "lib/base/json_text.h"
+#include "mcp/gateway_ids.h"
 #include "mcp/list_hash.h"
 #include "mcp/payload.h"
 #include "mcp/skill.h"
@@ -346,10 +347,11 @@ static json_t *summarize_handshake(const struct upstream *up, const json_t *resu
 	if (upstream_config_hides_descriptions(up->config) || too_long ||
 	    json_string_length(instructions) == 0 || json_string_value(instructions)[0] == '\0')
 		instructions = NULL;
-	return json_pack("{s:O*, s:O*, s:O*, s:o*, s:s*}", "capabilities",
+	return json_pack("{s:O*, s:O*, s:O*, s:o*, s:s*, s:o*}", "capabilities",
 	                 json_object_get(result, "capabilities"), "serverInfo",
 	                 json_object_get(result, "serverInfo"), "instructions", instructions,
-	                 "instructionsTooLong", too_long ? json_true() : NULL, "home", home);
+	                 "instructionsTooLong", too_long ? json_true() : NULL, "home", home,
+	                 "_meta", json_pack("{s:O}", GATEWAY_IDS_KEY, gateway_ids_of(result)));
 }
 
 /* A client's own instance may describe itself in terms of that client. */
