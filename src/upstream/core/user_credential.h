@@ -7,6 +7,7 @@
 
 #include <stddef.h>
 
+#include "lib/base/error.h"
 #include "lib/base/status.h"
 
 struct call;
@@ -21,6 +22,12 @@ enum user_credential_kind {
 	USER_CREDENTIAL_KINDS
 };
 
+struct user_credential_request;
+
+/* See user_credential_request.done. */
+typedef void (*user_credential_cb)(struct user_credential_request *request, const char *credential,
+                                   const struct error *error);
+
 /* A request for a credential. It and its strings stay valid until it is done or canceled. */
 struct user_credential_request {
 	const char *user;
@@ -28,13 +35,11 @@ struct user_credential_request {
 	const char *destination; /* its URL, or its command and arguments */
 	struct call *call;       /* the call that waits; NULL if an instance needs a token */
 	const char *rejected;    /* a token that the upstream has answered with 401, or NULL */
-	/* The source calls this once, possibly before get() returns. text is borrowed:
-	 *
-	 *   ST_OK      text is the credential.
-	 *   ST_CLOSED  the source finishes the call itself, right afterward. text is NULL.
-	 *   others     the call fails without running. text says why and what to do. For a
-	 *              token, ST_IO means that the upstream's login provider has failed. */
-	void (*done)(struct user_credential_request *request, enum status st, const char *text);
+	/* The source calls this once, possibly before get() returns, with the credential or an
+	 * error; the other is NULL. Both are borrowed. After an error, the call fails without
+	 * running. Its code is ST_NOT_FOUND if the user must supply the credential. For a token,
+	 * ST_IO means that the upstream's login provider has failed. */
+	user_credential_cb done;
 	void *source_data; /* for the source */
 };
 

@@ -31,19 +31,13 @@ static enum user_credential_kind kind_of(const struct upstream_config *config)
 	return config->needs_login ? USER_CREDENTIAL_TOKEN : USER_CREDENTIAL_KINDS;
 }
 
-/* reason has the form "CAUSE; ADVICE". The advice stays last, because it can end with a link. */
-static void fail_call(const struct upstream *up, struct call *call, const char *reason)
+static void fail_call(const struct upstream *up, struct call *call, const char *cause,
+                      const char *fix)
 {
-	char text[4 * UPSTREAM_REASON_MAX]; /* it may have a long link */
-	char *advice;
+	char text[2 * UPSTREAM_REASON_MAX];
 
-	(void)snprintf(text, sizeof text, "%.64s: %s", up->config->name, reason);
-	advice = strstr(text, "; ");
-	if (advice != NULL) {
-		*advice = '\0';
-		advice += strlen("; ");
-	}
-	provider_result_refuse(call, text, advice);
+	(void)snprintf(text, sizeof text, "%.64s: %s", up->config->name, cause);
+	provider_result_refuse(call, text, fix);
 }
 
 static void wait_free(struct credential_wait *wait)
@@ -66,8 +60,10 @@ static bool is_current(const struct credential_wait *wait)
 	return current;
 }
 
-static void on_done(struct user_credential_request *request, enum status st, const char *text)
+static void on_done(struct user_credential_request *request, const char *credential,
+                    const struct error *error)
 {
+	const enum status st = error == NULL ? ST_OK : error->code;
 	struct credential_wait *wait = CONTAINER_OF(request, struct credential_wait, request);
 	const credential_ready_cb on_ready = wait->on_ready;
 	const bool current = is_current(wait);
@@ -78,19 +74,23 @@ static void on_done(struct user_credential_request *request, enum status st, con
 	/* An instance must not keep a credential that its user has deleted. */
 	if (st == ST_NOT_FOUND && inst != NULL && inst->role == INSTANCE_ASSIGNED)
 		instance_drop_user_values(inst);
-	if (st == ST_IO && wait->kind == USER_CREDENTIAL_TOKEN)
+	if (st == ST_IO && wait->kind == USER_CREDENTIAL_TOKEN) {
+		char text[UPSTREAM_REASON_MAX];
+
+		error_format(error, ERROR_FOR_OPERATOR, text, sizeof text);
 		upstream_count_failure(up, call, text, true);
+	}
 	if (st == ST_NOT_FOUND)
 		call->lacks_credential = true;
 	wait_free(wait);
 	if (st == ST_OK && current)
-		on_ready(up, call, text);
+		on_ready(up, call, credential);
 	else if (st == ST_OK)
-		fail_call(up, call, "its settings have changed; send it again");
+		fail_call(up, call, "its settings have changed", "send it again");
 	else if (st == ST_NOT_FOUND && current && up->config->needs_login)
 		login_send_link(up, call, EFFECT_NONE, "your account is not connected", NULL);
-	else if (st != ST_CLOSED)
-		fail_call(up, call, text);
+	else
+		fail_call(up, call, error->message, error->fix);
 }
 
 void credential_await(struct upstream *up, struct call *call, credential_ready_cb on_ready)
@@ -101,7 +101,7 @@ void credential_await(struct upstream *up, struct call *call, credential_ready_c
 	char *destination;
 
 	if (up->config->login_problem != NULL) {
-		fail_call(up, call, up->config->login_problem);
+		fail_call(up, call, up->config->login_problem, NULL);
 		return;
 	}
 	if (kind == USER_CREDENTIAL_KINDS || user == NULL) {
@@ -110,13 +110,13 @@ void credential_await(struct upstream *up, struct call *call, credential_ready_c
 	}
 	if (up->set->ops.is_program != NULL &&
 	    up->set->ops.is_program(up->set->ops.arg, &call->context.caller)) {
-		fail_call(up, call, "it needs a person's credential, which a program cannot have");
+		fail_call(up, call, "it needs a person's credential, which a program cannot have",
+		          NULL);
 		return;
 	}
 	if (up->set->ops.user_credentials[kind] == NULL) {
-		fail_call(up, call,
-		          "it needs a credential of yours, which this node cannot store; ask an "
-		          "operator to set account_url and secrets_key_file");
+		fail_call(up, call, "it needs a credential of yours, which this node cannot store",
+		          "ask an operator to set account_url and secrets_key_file");
 		return;
 	}
 	destination = user_values_destination(up->config);
@@ -184,8 +184,6 @@ void credential_relocate(struct upstream *up, const struct affinity_key *key)
 
 		cancel_wait(wait);
 		if (!call_reroute(call, REROUTE_MOVED))
-			fail_call(up, call,
-			          "its instance moved to another node; send it "
-			          "again");
+			fail_call(up, call, "its instance moved to another node", "send it again");
 	}
 }

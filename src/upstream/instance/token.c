@@ -1,5 +1,6 @@
 #include "upstream/instance/token.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/alloc.h"
@@ -16,12 +17,16 @@ static const struct user_credential_source *source_of(const struct instance *ins
 	return inst->upstream->set->ops.user_credentials[USER_CREDENTIAL_TOKEN];
 }
 
-static void set_failure(struct token_renewal *renewal, enum status st, const char *text)
+/* error may be NULL. */
+static void set_failure(struct token_renewal *renewal, const struct error *error)
 {
+	char *text = error == NULL ? NULL : error_text(error, ERROR_FOR_USER);
+
 	json_decref(renewal->failure);
-	renewal->failure = st == ST_OK ? NULL : json_string(text);
-	renewal->needs_login = st == ST_NOT_FOUND;
-	renewal->is_outage = st == ST_IO;
+	renewal->failure = json_string(text);
+	renewal->needs_login = error != NULL && error->code == ST_NOT_FOUND;
+	renewal->is_outage = error != NULL && error->code == ST_IO;
+	free(text);
 }
 
 bool instance_set_token(struct instance *inst, const char *user, const char *token)
@@ -44,27 +49,27 @@ bool instance_set_token(struct instance *inst, const char *user, const char *tok
 	}
 	if (inst->token == NULL)
 		inst->token = json_object();
-	set_failure(&inst->renewal, ST_OK, NULL);
+	set_failure(&inst->renewal, NULL);
 	upstream_backoff_reset(&inst->backoff);
 	return json_object_set_new(inst->token, "Authorization", header) == 0 &&
 	       secrets_add(&inst->secrets, "token", token, true);
 }
 
-static void on_renewed(struct user_credential_request *request, enum status st, const char *text)
+static void on_renewed(struct user_credential_request *request, const char *token,
+                       const struct error *error)
 {
 	struct instance *inst = CONTAINER_OF(request, struct instance, renewal.request);
 
 	json_decref(inst->renewal.strings);
 	inst->renewal.strings = NULL;
-	if (st == ST_OK && inst->token != NULL) /* a reload drops it, as the URL may have changed */
-		(void)instance_set_token(inst, NULL, text);
-	set_failure(&inst->renewal, st, text);
+	if (token != NULL &&
+	    inst->token != NULL) /* a reload drops it, as the URL may have changed */
+		(void)instance_set_token(inst, NULL, token);
+	set_failure(&inst->renewal, error);
 	transport_http_resume(inst->transport);
 }
 
-bool instance_request_token(struct instance *inst,
-                            void (*on_done)(struct user_credential_request *request, enum status st,
-                                            const char *text))
+bool instance_request_token(struct instance *inst, user_credential_cb on_done)
 {
 	const struct upstream_config *config = inst->upstream->config;
 	const char *header = json_opt_str(inst->token, "Authorization");

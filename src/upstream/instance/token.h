@@ -35,9 +35,7 @@ void instance_renew_token(struct instance *inst);
 /* Ask for the token of renewal.user. on_done receives renewal.request, possibly before this
  * returns, and must release renewal.strings. Returns false, without calling it, if there is no URL.
  */
-bool instance_request_token(struct instance *inst,
-                            void (*on_done)(struct user_credential_request *request, enum status st,
-                                            const char *text));
+bool instance_request_token(struct instance *inst, user_credential_cb on_done);
 
 /* Cancel either request, if it is pending. */
 void instance_cancel_renewal(struct instance *inst);

@@ -265,23 +265,23 @@ static void report_failure(struct user_credential_request *request, enum status 
 	const char *base_url = gateway_of(secrets.frontend)->config.account_url;
 	const bool is_missing =
 	    st == ST_NOT_FOUND || (has_row && (st == ST_REFUSED || st == ST_MALFORMED));
-	char text[2048];
+	AUTO_ERROR error = {0};
 
-	if (is_missing && base_url == NULL)
-		(void)snprintf(text, sizeof text,
-		               "it needs a personal token; ask an operator to "
-		               "set account_url");
-	else if (is_missing)
-		(void)snprintf(text, sizeof text, "%s; paste your token at %.1024s/account",
-		               explain_missing_token(st), base_url);
-	else if (has_row && st == ST_UNSUPPORTED)
-		(void)snprintf(text, sizeof text,
-		               "this node lacks the key that decrypts your token; ask an operator "
-		               "to check the alarm secrets_key");
-	else
-		(void)snprintf(text, sizeof text, "cannot read your token: %s; retry later",
-		               status_text(st));
-	request->done(request, is_missing ? ST_NOT_FOUND : ST_AGAIN, text);
+	if (is_missing && base_url == NULL) {
+		(void)error_set(&error, ST_NOT_FOUND, "it needs a personal token");
+		error_set_fix(&error, "ask an operator to set account_url");
+	} else if (is_missing) {
+		(void)error_set(&error, ST_NOT_FOUND, "%s", explain_missing_token(st));
+		error_set_fix(&error, "paste your token at %.1024s/account", base_url);
+	} else if (has_row && st == ST_UNSUPPORTED) {
+		(void)error_set(&error, ST_AGAIN,
+		                "this node lacks the key that decrypts your token");
+		error_set_fix(&error, "ask an operator to check the alarm secrets_key");
+	} else {
+		(void)error_set(&error, ST_AGAIN, "cannot read your token: %s", status_text(st));
+		error_set_fix(&error, "retry later");
+	}
+	request->done(request, NULL, &error);
 }
 
 static void on_secret_read(struct replica_request *read, const struct ipc_reply *reply)
@@ -304,7 +304,7 @@ static void on_secret_read(struct replica_request *read, const struct ipc_reply 
 		st = ST_MALFORMED;
 	text = st == ST_OK ? json_dumps(values, JSON_COMPACT) : NULL;
 	if (text != NULL) {
-		request->done(request, ST_OK, text);
+		request->done(request, text, NULL);
 		OPENSSL_cleanse(text, strlen(text));
 	} else {
 		report_failure(request, st == ST_OK ? ST_NOMEM : st, has_row);

@@ -443,12 +443,12 @@ static void cancel_lookup(struct user_credential_request *request)
 	free(lookup);
 }
 
-static void complete_lookup(struct lookup *lookup, enum status st, const char *text)
+static void complete_lookup(struct lookup *lookup, const char *token, const struct error *error)
 {
 	struct user_credential_request *request = lookup->request;
 
 	cancel_lookup(request);
-	request->done(request, st, text);
+	request->done(request, token, error);
 }
 
 static const char *explain_failed_lookup(enum status st)
@@ -463,22 +463,22 @@ static const char *explain_failed_lookup(enum status st)
 static void fail_lookup(struct lookup *lookup, enum status st)
 {
 	const int64_t wait_ms = lookup->resume_ms - monotonic_ms();
-	char text[MESSAGE_SIZE];
+	const bool must_wait = st == ST_IO && wait_ms > 0;
+	AUTO_ERROR error = {0};
 
 	if (st == ST_NOT_FOUND)
-		(void)snprintf(text, sizeof text, "connect your account on the account page");
-	else if (st == ST_IO && wait_ms > 0)
-		(void)snprintf(
-		    text, sizeof text,
-		    "cannot obtain your access token: the server's login provider asks to "
-		    "wait. Your account is still connected; retry in %" PRId64 " s",
-		    (wait_ms + 999) / 1000);
+		(void)error_set(&error, st, "connect your account on the account page");
 	else
-		(void)snprintf(text, sizeof text,
-		               "cannot obtain your access token: %s. Your account is still "
-		               "connected; retry later",
-		               explain_failed_lookup(st));
-	complete_lookup(lookup, st == ST_CLOSED ? ST_BUSY : st, text);
+		(void)error_set(
+		    &error, st,
+		    "cannot obtain your access token: %s. Your account is still connected",
+		    must_wait ? "the server's login provider asks to wait"
+		              : explain_failed_lookup(st));
+	if (must_wait)
+		error_set_fix(&error, "retry in %" PRId64 " s", (wait_ms + 999) / 1000);
+	else if (st != ST_NOT_FOUND)
+		error_set_fix(&error, "retry later");
+	complete_lookup(lookup, NULL, &error);
 }
 
 static void await_refresh(struct lookup *lookup, uint64_t generation)
@@ -514,7 +514,7 @@ static void use_grant(struct lookup *lookup, const struct grant_row *row, const 
 	                      lookup->resume_ms <= lookup->started_ms + PAUSE_MAX_MS;
 
 	if (!is_refused && (is_renewed || is_current))
-		complete_lookup(lookup, ST_OK, token);
+		complete_lookup(lookup, token, NULL);
 	else if (has_failed && can_wait)
 		lookup->is_paused = true;
 	else if (has_failed)

@@ -560,7 +560,7 @@ TEST(credential_that_arrives_after_a_reload_goes_only_where_it_was_meant_to)
 		                 on_credential);
 		assert_non_null(pending_request);
 		reload(cases[i].after);
-		pending_request->done(pending_request, ST_OK, "hush");
+		pending_request->done(pending_request, "hush", NULL);
 		if ((delivered_credential != NULL) != cases[i].is_delivered)
 			fail_msg("case %zu", i);
 		assert_int_equal(refusals, !cases[i].is_delivered);
