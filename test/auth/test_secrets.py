@@ -177,7 +177,12 @@ def test_delivery(lab):
     )
     bad = bob.paste("local", "bad")
     failure = bob.call("local_env")
-    assert "rejected [redacted]" in failure and bad not in failure, failure
+    assert "exited with status 1" in failure and bad not in failure, failure
+    wait_until(
+        lambda: "rejected [redacted]" in lab.nodes[0].admin("logs", "local", code=None).stdout,
+        WAIT_TIMEOUT_S,
+        "operators see the redacted cause",
+    )
     for node in lab.nodes:
         local, web = alice.paste("local"), alice.paste("web")
         assert alice.call_on(node, "local_env") == f"alice {local.upper()}"
