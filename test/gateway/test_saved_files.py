@@ -1,4 +1,4 @@
-"""Servers and rules as people write them: stray spaces, large files, and the gateway's own entry."""
+"""Servers and rules as people write them: stray spaces, large files, the gateway's own entry."""
 
 import json
 import os
