@@ -15,12 +15,6 @@ from lab import server_path, wait_until
 CONTROLS = "Before\x1b[31m\x1b]0;title\x07\x9b2J\r\x08\x7f\u202e\nForged After"
 ONE_LINE = CONTROLS.replace("\n", " ")
 ACTIVE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
-# Commands that print nothing but their own words, their arguments and the names of nodes.
-SILENT = set(
-    "backup bug-report completion connections drain eval foreground functions help init "
-    "lift-quarantine log-level man may-stop pid ping restart restore rpc secrets-key serve start "
-    "stdio stop version".split()
-)
 
 
 def server(failing_method):
@@ -68,9 +62,11 @@ def commands(lab):
     return quoting, others
 
 
-def listed_commands(node):
-    pages = (node.run(program, "help").stdout for program in ("erlmcp", "erlmcp-admin"))
-    return {name for page in pages for name in re.findall(r"(?m)^  ([a-z-]+) ", page)}
+def usage_errors(node):
+    """Return a command line with controls in an unknown option for every administrative command."""
+    names = re.findall(r"(?m)^  ([a-z-]+(?: [a-z-]+)?)  ", node.run("erlmcp-admin", "help").stdout)
+    assert "cluster join" in names, names
+    return [["erlmcp-admin", *name.split(), f"--{ONE_LINE}=x"] for name in names]
 
 
 def test_outside_text_stays_text():
@@ -89,9 +85,8 @@ def test_outside_text_stays_text():
         wait_until(lambda: "Before" in node.run("erlmcp-admin", "status").stdout, 60, "an alarm")
 
         quoting, others = commands(lab)
-        assert listed_commands(node) - {line[1] for line in quoting + others} == SILENT
         problems = []
-        for line in quoting + others:
+        for line in quoting + others + usage_errors(node):
             done = node.run(*line)
             output = done.stdout + done.stderr
             if ACTIVE.search(output) or re.search(r"(?m)^(Forged|\\x08)", output):

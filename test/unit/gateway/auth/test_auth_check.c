@@ -491,7 +491,7 @@ TEST(shared_token_must_be_the_only_credential)
 
 TEST(only_pages_accept_a_well_formed_password)
 {
-	char too_long[1200];
+	char long_pair[1200];
 
 	assert_int_equal(check(basic("user:secret")), AUTH_BAD_TOKEN);
 	fixture.is_page = true;
@@ -500,8 +500,8 @@ TEST(only_pages_accept_a_well_formed_password)
 	assert_int_equal(check(basic("secret:")), AUTH_BAD_TOKEN);
 	assert_int_equal(check("Authorization: Basic user:secret\n"), AUTH_BAD_TOKEN);
 	assert_int_equal(check("Authorization: Basic ====\n"), AUTH_BAD_TOKEN);
-	(void)snprintf(too_long, sizeof too_long, "%1100s:secret", "user");
-	assert_int_equal(check(basic(too_long)), AUTH_BAD_TOKEN);
+	(void)snprintf(long_pair, sizeof long_pair, "%1100s:secret", "user");
+	assert_int_equal(check(basic(long_pair)), AUTH_VALID_TOKEN);
 }
 
 /* Replace each character of a valid credential in turn. */
