@@ -280,23 +280,26 @@ def test_npx_and_uvx(laptop):
     )[1]
     (laptop.checkout / "wheels").mkdir()
     write_wheel(laptop.checkout / "wheels", "probe", "1.0", PROBE)
+    # The example has no secrets key, so its revisions cannot hold literal values.
+    (laptop.checkout / "npm.env").write_text(f"npm_config_registry=http://{gateway}:4873/\n")
+    (laptop.checkout / "uv.env").write_text("UV_OFFLINE=1\nUV_FIND_LINKS=/tmp/wheels\n")
     servers = json.loads((laptop.checkout / "deploy/docker/example/servers.json").read_text())
     servers["mcpServers"].update(
         npm={
             "command": "npx",
             "args": ["-y", "hello-mcp"],
-            "env": {"npm_config_registry": f"http://{gateway}:4873/"},
+            "envFile": "/tmp/npm.env",
         },
         wheel={
             "command": "uvx",
             "args": ["probe"],
-            "env": {"UV_OFFLINE": "1", "UV_FIND_LINKS": "/tmp/wheels"},
+            "envFile": "/tmp/uv.env",
             "sandbox": {"read": ["/tmp/wheels"]},
         },
     )
     (laptop.checkout / "servers.json").write_text(json.dumps(servers))
     for node in NODES:
-        laptop.run(f"tar -c wheels | docker exec -i {node} tar -x -C /tmp")
+        laptop.run(f"tar -c wheels npm.env uv.env | docker exec -i {node} tar -x -C /tmp")
     with subprocess.Popen(
         [sys.executable, f"{TOP}/test/containers/registry.py", "4873"]
     ) as registry:

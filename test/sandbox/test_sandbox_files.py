@@ -22,6 +22,11 @@ LEFT_BEHIND = "its files stayed behind, except those on shared storage"
 
 
 def apply(node, servers, *options):
+    wait_until(
+        lambda: any(one.log.grep("now encrypts with") for one in node.lab.nodes),
+        60,
+        "the key is in use",
+    )
     path = pathlib.Path(node.lab.directory, "new.json")
     path.write_text(json.dumps({"mcpServers": servers}), encoding="utf-8")
     output = node.admin("apply", "--servers", str(path), *options).output
@@ -30,7 +35,7 @@ def apply(node, servers, *options):
 
 def test_secret_that_is_added_later():
     """apply warns once about exactly the new secrets that a running server can read"""
-    with Gateway() as lab:
+    with Gateway().with_secrets_key() as lab:
         top, entry = prepare_hostile_server(lab)
         for name in "work/hidden", "work/open", "project", "other", "etc":
             (top / name).mkdir()
@@ -64,7 +69,7 @@ def test_secret_that_is_added_later():
 
 def test_secret_in_a_write_path():
     """a credential file that a sandbox has replaced does not rotate, but the others do"""
-    with HttpUpstream(secret="required") as web, Gateway() as lab:
+    with HttpUpstream(secret="required") as web, Gateway().with_secrets_key() as lab:
         top, entry = prepare_hostile_server(lab)
         work = top / "work"
         files = {"work/key": "old", "work/env": "C=old", "safe": "old", "private": "C=stolen"}
@@ -152,7 +157,7 @@ def test_rolling_restart():
     """server-memory keeps its graph with the recipe; apply and a note to each user say that this takes shared storage"""
     if fabric.why_no_namespaces():
         pytest.skip("needs network namespaces")
-    with BridgedGateway(3) as lab, lab.on_bridge():
+    with BridgedGateway(3).with_secrets_key() as lab, lab.on_bridge():
         top, _ = prepare_hostile_server(lab)
         first = lab.serve().nodes[0]
         entry = memory_recipe(top / "work")
