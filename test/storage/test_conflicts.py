@@ -112,6 +112,7 @@ def test_readmit():
         stored = witness.wait_status()["raft"]["stored"]
         healthy = c.others(witness)[0]
         c.wait_put(healthy, 4)
+        healthy.admin("key", "create", "--user", "ann")
         for node in c.nodes:
             assert "{error,{log_conflict," in "".join(node.eval(VALIDATE).split())
             for flags in ([], ["--full"], ["--watch"]):
@@ -142,12 +143,15 @@ def test_readmit():
         healthy.restart()
         wait_alarm(c.nodes, "log_conflict")
 
+        c.wait_put(healthy, 4)
+        assert "suspended" not in healthy.admin("key", "list").stdout
         wait_until(
             lambda: witness.admin("cluster", "readmit", code=None).returncode == 0,
             60,
             "the node is readmitted",
         )
         c.assert_value_on_all_nodes(4)
+        assert "suspended" in healthy.admin("key", "list").stdout
         assert list(pathlib.Path(witness.data).glob("raft.aside-*/0*"))
         assert not any("log_conflict" in alarms(node) for node in c.nodes)
         wait_until(

@@ -90,35 +90,56 @@ def test_restore_revives_no_key(tmp_path):
 
 
 def test_recovery_and_split_brain():
-    """a recovery suspends keys and their logins, and resolve the keys that the other side has revoked"""
+    """a recovery suspends keys and ends logins, and so does resolve for what the other side may have withdrawn"""
     with SignInCluster(3, provider=False) as lab:
         first, *others = lab.serve().nodes
-        ann, bob = (team.create_key(first, user) for user in ("ann", "bob"))
+        ann, bob, eve = (team.create_key(first, user) for user in ("ann", "bob", "eve"))
         client = Client(lab, "ann", key=ann).redeem()
         wait_until(
             lambda: "state_version => 4" in first.eval(SYNC_STATUS), WAIT_TIMEOUT_S, "version 4"
         )
         recover(lab, first)
         assert status_of(first, ann) == 401
-        assert client.statuses() == {401}
         first.admin("key", "reinstate")
         assert status_of(first, ann) == 200
         assert client.statuses() == {200}
+        client = Client(lab, "ann", key=ann).redeem()
+        browser = lab.sign_in("ann", ann)
 
         for node in others:
             node.start()
         lab.wait_serving(*others)
         others[0].admin("key", "revoke", bob)
+        others[0].eval(f'erlmcp_auth:suspend_keys(<<"{key_id(ann)}">>).')
         resolve = "cluster", "resolve", others[0].name, "--keep", "THIS"
-        assert "may have revoked (1)" in first.admin(*resolve).text
+        assert "may have revoked (2)" in first.admin(*resolve).text
         assert status_of(first, bob) == 200
+        assert client.user(first).post("tools/list").status == 200
+        assert browser.request("GET", "/account", node=first).status == 200
+
+        others[1].kill9()
+        assert "may have revoked (3)" in first.admin(*resolve, timeout=120).text
+        others[1].start()
+        lab.wait_serving(*others)
         first.admin(*resolve, "--yes")
-        assert [status_of(first, key) for key in (ann, bob)] == [200, 401]
+        assert [status_of(first, key) for key in (ann, bob, eve)] == [200, 401, 401]
+        assert client.user(first).post("tools/list").status == 401
+        assert browser.request("GET", "/account", node=first).status != 200
         wait_until(
             lambda: all(node.state() == "forming" for node in others),
             WAIT_TIMEOUT_S,
             "the discarded members have restarted",
         )
+
+
+def test_account_page_marks_suspended_keys():
+    """a user sees which of their keys are suspended"""
+    with SignInCluster(1, provider=False) as lab:
+        (node,) = lab.serve().nodes
+        old = team.create_key(node, "ann")
+        node.eval('erlmcp_auth:suspend_keys(<<"">>).')
+        page = lab.sign_in("ann").open("/account")
+        assert re.findall(r"(\w{12})\s*Suspended until", page.text) == [key_id(old)], page.text
 
 
 def test_previous_release_accepts_no_suspended_key():

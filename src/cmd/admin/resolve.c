@@ -238,44 +238,43 @@ static json_t *fetch_keys(struct resolve *r, const struct compared_cluster *s)
 	                                                          : NULL;
 }
 
-/* Append to ret the IDs of the kept cluster's active keys that the discarded one lacks, and thus
- * may have revoked. Returns their number, or -1 if the keys cannot be compared. */
-static long find_doubtful_keys(struct resolve *r, const struct compared_cluster *discarded,
-                               const struct compared_cluster *kept, struct buf *ret)
+/* Append to ret the IDs of the keys that are active in both clusters, and return the number of the
+ * kept one's other active keys. theirs is NULL if the discarded cluster cannot vouch for any. */
+static size_t compare_keys(const json_t *theirs, const json_t *ours, struct buf *ret)
 {
-	json_auto_t *theirs = fetch_keys(r, discarded);
-	json_auto_t *ours = theirs == NULL ? NULL : fetch_keys(r, kept);
-	json_auto_t *known = json_object();
+	json_auto_t *active = json_object();
 	const json_t *key;
-	long n = 0;
+	size_t n_doubtful = 0;
 	size_t i;
 
-	if (ours == NULL)
-		return -1;
-	json_array_foreach (theirs, i, key)
-		(void)json_object_set_new(known, json_get_str(key, "id"), json_true());
+	json_array_foreach (theirs, i, key) {
+		if (!json_get_bool(key, "suspended"))
+			(void)json_object_set_new(active, json_get_str(key, "id"), json_true());
+	}
 	json_array_foreach (ours, i, key) {
 		const char *id = json_get_str(key, "id");
 
-		if (json_get_bool(key, "suspended") || json_object_get(known, id) != NULL)
+		if (json_get_bool(key, "suspended"))
 			continue;
-		buf_printf(ret, "%s%s", n == 0 ? "" : ",", id);
-		n++;
+		if (json_object_get(active, id) != NULL)
+			buf_printf(ret, "%s,", id);
+		else
+			n_doubtful++;
 	}
-	return n;
+	return n_doubtful;
 }
 
 /* Returns false after printing an error. */
 static bool suspend_keys(struct resolve *r, const struct compared_cluster *kept,
-                         const struct buf *ids)
+                         const struct buf *except)
 {
 	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
-	const struct term *argument = term_binary(&arena, ids->base, ids->len);
+	const struct term *argument = term_binary(&arena, except->base, except->len);
 	const struct remote_call call = {kept->node, "erlmcp_auth",  "suspend_keys", &argument,
 	                                 1,          KEYS_TIMEOUT_MS};
 	AUTO_BUF reply = buf_with_limit(SIZE_MAX);
 
-	if (buf_status(ids) == ST_OK && !arena.failed &&
+	if (buf_status(except) == ST_OK && !arena.failed &&
 	    remote_call_text(r->client, &call, &reply) == ST_OK)
 		return true;
 	(void)fprintf(stderr,
@@ -285,31 +284,38 @@ static bool suspend_keys(struct resolve *r, const struct compared_cluster *kept,
 	return false;
 }
 
-/* Say what the discarded cluster may have withdrawn, and if confirmed, suspend the keys among that.
- * Returns false after printing an error. */
+/* Say what the discarded cluster may have withdrawn, and if confirmed, withdraw the credentials
+ * among that. Returns false after printing an error. */
 static bool handle_withdrawals(struct resolve *r, const struct compared_cluster *discarded,
                                const struct compared_cluster *kept, bool confirmed)
 {
-	AUTO_BUF ids = buf_with_limit(SIZE_MAX);
-	const long n_keys = find_doubtful_keys(r, discarded, kept, &ids);
+	AUTO_BUF except = buf_with_limit(SIZE_MAX);
+	json_auto_t *theirs = fetch_keys(r, discarded);
+	json_auto_t *ours = fetch_keys(r, kept);
+	const size_t n_keys = compare_keys(theirs, ours, &except);
 
 	(void)printf(
 	    "\nwarning: users blocked and permissions withdrawn only in %s stay valid in the "
 	    "kept cluster:\ncompare `erlmcp-admin user list` and `erlmcp-admin show --no-base` "
 	    "on both.\n",
 	    discarded->label);
-	if (n_keys < 0)
+	if (ours == NULL) {
+		(void)fprintf(
+		    stderr,
+		    "%s: %s is not responding with a quorum, so its cluster cannot be kept "
+		    "yet: start its other members, and repeat the command\n",
+		    r->cli->program, kept->node);
+		return !confirmed;
+	}
+	(void)printf("\nends:     all logins and browser sessions, which %s may have revoked.\n",
+	             discarded->label);
+	if (n_keys > 0)
 		(void)printf(
-		    "So do API keys revoked there, because a cluster without a quorum cannot "
-		    "list its keys.\n");
-	if (n_keys <= 0)
-		return true;
-	(void)printf(
-	    "\nsuspends: the API keys that %s lacks and may have revoked (%ld). On the kept\n"
-	    "          cluster, make them work again with `erlmcp-admin key reinstate`\n"
-	    "          and add --except ID,USER,... to leave out those that it has.\n",
-	    discarded->label, n_keys);
-	return !confirmed || suspend_keys(r, kept, &ids);
+		    "suspends: the API keys that %s may have revoked (%zu). On the kept\n"
+		    "          cluster, make them work again with `erlmcp-admin key reinstate`\n"
+		    "          and add --except ID,USER,... to leave out those that it has.\n",
+		    discarded->label, n_keys);
+	return !confirmed || suspend_keys(r, kept, &except);
 }
 
 /* --- Discarding a cluster -------------------------------------------------------------------- */

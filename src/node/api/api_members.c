@@ -8,6 +8,8 @@
 #include "node/api/functions.h"
 #include "node/api/host.h"
 
+enum { SUSPEND_TIMEOUT_MS = 10000 }; /* less than erlmcp-admin waits for a command */
+
 /* Reply with {ok, Text} if the command succeeded or was already in effect, and otherwise with
  * {error, {Reason, Text}}. */
 static void on_command_done(void *arg, enum status st, const char *text)
@@ -137,15 +139,57 @@ static void api_bootstrap(struct api_host *host, struct api_call *call)
 	    text);
 }
 
-static bool any_member_serves(const struct cluster_status *status)
+/* Return the name of a reachable member that serves, or NULL. */
+static const char *find_serving_member(const struct cluster_status *status)
 {
 	for (size_t i = 0; i < status->n_members; i++) {
 		const struct member_status *m = &status->members[i];
 
 		if (m->reachable && (m->state == CLUSTER_SERVING || m->state == CLUSTER_DEGRADED))
-			return true;
+			return m->name;
 	}
-	return false;
+	return NULL;
+}
+
+static bool is_ok_tuple(const struct term *t)
+{
+	return t != NULL && term_type(t) == TERM_TUPLE && term_tuple_size(t) == 2 &&
+	       term_is_atom(term_element(t, 0), "ok");
+}
+
+static void on_keys_suspended(void *arg, const struct term *result, const char *reason)
+{
+	struct api_call *call = arg;
+	const struct api_host *host = call->host;
+
+	(void)reason;
+	if (host->closed || !is_ok_tuple(result)) {
+		on_command_done(
+		    call, ST_NO_LEADER,
+		    "the majority did not confirm that it has suspended the API keys, so "
+		    "this node stays fenced: check that the other members serve and run "
+		    "this release, and repeat the command");
+		return;
+	}
+	on_command_done(call, ST_OK,
+	                "this node keeps its log as raft.aside-STAMP in the data directory, and "
+	                "rejoins. That log may have revocations, so all logins have ended, and any "
+	                "API keys are suspended until you run `erlmcp-admin key reinstate`");
+	host->ops->abandon_cluster(host->arg,
+	                           "an operator readmitted this node after a log conflict");
+}
+
+/* No key is exempt, because this node may not have applied all the revocations in its log. */
+static void suspend_keys_and_rejoin(struct api_call *call, const char *member)
+{
+	const struct term *except = term_binary(&call->arena, "", 0);
+	const struct term *args = term_list(&call->arena, &except, 1);
+
+	if (args == NULL)
+		api_raise(call, NULL);
+	else
+		net_rpc(call->host->net, member, "erlmcp_auth", "suspend_keys", args,
+		        SUSPEND_TIMEOUT_MS, on_keys_suspended, call);
 }
 
 static void api_readmit(struct api_host *host, struct api_call *call)
@@ -159,16 +203,12 @@ static void api_readmit(struct api_host *host, struct api_call *call)
 		                "this node is not fenced by a log conflict: run the command on the "
 		                "member that the alarm names as fenced. If there is none, neither "
 		                "log has a majority (RB-009, Conflicting logs)");
-	} else if (!any_member_serves(&status)) {
+	} else if (find_serving_member(&status) == NULL) {
 		on_command_done(call, ST_NO_LEADER,
 		                "no reachable member is serving, so none could readmit this node: "
 		                "start the other members first (RB-009, Conflicting logs)");
 	} else {
-		on_command_done(call, ST_OK,
-		                "this node keeps its log as raft.aside-STAMP in the data "
-		                "directory, and rejoins");
-		host->ops->abandon_cluster(host->arg,
-		                           "an operator readmitted this node after a log conflict");
+		suspend_keys_and_rejoin(call, find_serving_member(&status));
 	}
 }
 
@@ -245,7 +285,7 @@ const struct api_entry api_membership_functions[] = {
      .runbook = "RB-010, Prerequisites"},
     {"erlmcp_cluster_membership", "readmit", 0, "", .handler = api_readmit, .is_intervention = true,
      .doc = "Moves this node's log aside after a log conflict has fenced it, and rejoins with the majority's state. Returns {ok, Text}.",
-     .details = "The old log is not deleted. The call is rejected unless another member is serving.",
+     .details = "It first suspends all API keys and ends all logins. The old log is not deleted. The call is rejected unless another member is serving.",
      .example = "erlmcp_cluster_membership:readmit().",
      .runbook = "RB-009, Conflicting logs"},
     {"erlmcp_cluster_coordinator", "reset_cluster_state", 0, "", .handler = api_reset_cluster_state, .is_intervention = true,

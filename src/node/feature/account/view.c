@@ -653,6 +653,14 @@ static void render_clients(struct buf *html, const struct account_view *view)
 	end_section(html, json_array_size(logins), "No client has signed in as you.");
 }
 
+static bool is_suspended(struct gateway *gw, const char *key_id)
+{
+	const struct known_key *key = NULL;
+
+	return auth_find_key(gw, key_id, &key) == ST_OK && key != NULL &&
+	       api_key_is_suspended(key->hash);
+}
+
 static void render_keys(struct buf *html, const struct account_view *view)
 {
 	const struct user_identity *own = &view->caller->identity;
@@ -666,6 +674,8 @@ static void render_keys(struct buf *html, const struct account_view *view)
 		const struct user_identity key = user_identity_decode(encoded);
 
 		begin_item(html, key.key_id);
+		if (is_suspended(view->gateway, key.key_id))
+			html_printf(html, "Suspended until an operator reinstates it. ");
 		if (key.expires_ms == 0)
 			html_printf(html, "Never expires");
 		else

@@ -15,10 +15,10 @@ enum { MESSAGE_MAX = 512, PUTS_IN_FLIGHT_MAX = TABLE_PUTS_MAX / 2 };
 /* Allocated in the call's arena. */
 struct job {
 	struct api_call *call;
-	bool suspends; /* the named keys; otherwise it reinstates all others */
-	json_t *named; /* for each ID or folded user name, whether it has matched a key; owned */
+	bool suspends; /* otherwise it reinstates */
+	json_t *named; /* for each excepted ID or folded user, whether it has matched; owned */
 	struct directory_query search;
-	struct buf rows;    /* the selected keys, in the form of table_row_encode() */
+	struct buf rows;    /* for each selected row, its user_table_id and table_row_encode() */
 	struct cursor next; /* the rows that have not been submitted */
 	size_t in_flight;
 	bool is_submitting; /* keeps puts that fail at once from nesting */
@@ -59,7 +59,13 @@ static bool match_name(json_t *named, const char *name)
 	return true;
 }
 
-static void select_key(void *arg, enum user_table_id table, const struct table_row *row,
+static void add_row(struct job *job, enum user_table_id table, const struct table_row *row)
+{
+	buf_u8(&job->rows, (uint8_t)table);
+	table_row_encode(&job->rows, row);
+}
+
+static void select_row(void *arg, enum user_table_id table, const struct table_row *row,
                        const char *user)
 {
 	struct job *job = arg;
@@ -67,21 +73,23 @@ static void select_key(void *arg, enum user_table_id table, const struct table_r
 	char id[API_KEY_ID_SIZE];
 	bool is_named;
 
+	if (job->suspends && (table == USER_LOGINS || table == USER_SESSIONS))
+		add_row(job, table, row);
 	if (table != USER_KEYS || directory_key_is_suspended(row) == job->suspends)
 		return;
 	(void)snprintf(id, sizeof id, "%.*s", (int)row->key.len, row->key.at);
 	is_named = match_name(job->named, id);
 	if (!job->suspends && match_name(job->named, user_name_fold(user, folded, sizeof folded)))
 		is_named = true;
-	if (is_named == job->suspends)
-		table_row_encode(&job->rows, row);
-	else
+	if (is_named)
 		job->left_out++;
+	else
+		add_row(job, table, row);
 }
 
-static void select_keys(struct api_call *call, const struct directory *directory)
+static void select_rows(struct api_call *call, const struct directory *directory)
 {
-	directory_foreach(directory, NULL, INT64_MIN, select_key, call->handler_data);
+	directory_foreach(directory, NULL, INT64_MIN, select_row, call->handler_data);
 }
 
 /* A mistyped exception would reinstate the very key that was to be left out. */
@@ -113,8 +121,8 @@ static void finish(struct job *job)
 	char text[2 * MESSAGE_MAX];
 
 	(void)snprintf(job->summary, sizeof job->summary, "%s %zu key%s",
-	               job->suspends ? "suspended" : "reinstated", job->changed,
-	               job->changed == 1 ? "" : "s");
+	               job->suspends ? "ended all logins, and suspended" : "reinstated",
+	               job->changed, job->changed == 1 ? "" : "s");
 	call->subject = job->summary;
 	close_job(job);
 	if (job->st != ST_OK) {
@@ -149,7 +157,30 @@ static void on_written(void *arg, enum status st, const struct table_row *row)
 	submit_rows(job);
 }
 
-static void submit_row(struct job *job, const struct table_row *row)
+static void on_deleted(void *arg, enum status st, const struct table_row *row)
+{
+	struct job *job = arg;
+
+	(void)row;
+	job->in_flight--;
+	if (st != ST_OK && st != ST_NOT_FOUND && job->st == ST_OK)
+		job->st = st;
+	submit_rows(job);
+}
+
+static void delete_row(struct job *job, const struct table *table, const struct table_row *row)
+{
+	const struct api_host *host = job->call->host;
+	char key[SESSION_KEY_MAX + 1];
+
+	(void)snprintf(key, sizeof key, "%.*s", (int)row->key.len, row->key.at);
+	job->in_flight++;
+	table_submit(host->tables,
+	             &(struct table_request){.table = table, .action = TABLE_DELETE, .key = key},
+	             host->ops->wall_ms(host->arg), on_deleted, job);
+}
+
+static void rewrite_key(struct job *job, const struct table_row *row)
 {
 	AUTO_BUF record = buf_with_limit(SIZE_MAX);
 	const struct api_host *host = job->call->host;
@@ -173,13 +204,18 @@ static void submit_row(struct job *job, const struct table_row *row)
 static void submit_rows(struct job *job)
 {
 	struct table_row row;
+	uint8_t table;
 
 	if (job->is_submitting)
 		return;
 	job->is_submitting = true;
 	while (job->st == ST_OK && job->in_flight < PUTS_IN_FLIGHT_MAX &&
-	       table_row_decode(&job->next, &row))
-		submit_row(job, &row);
+	       cursor_u8(&job->next, &table) == ST_OK && table_row_decode(&job->next, &row)) {
+		if (table == USER_KEYS)
+			rewrite_key(job, &row);
+		else
+			delete_row(job, user_tables[table].table, &row);
+	}
 	job->is_submitting = false;
 	if (job->in_flight == 0)
 		finish(job);
@@ -224,7 +260,7 @@ static void start_job(struct api_call *call, bool suspends)
 	*job = (struct job){.call = call,
 	                    .suspends = suspends,
 	                    .named = parse_names((const char *)list.at),
-	                    .search = {.call = call, .search = select_keys, .done = on_selected},
+	                    .search = {.call = call, .search = select_rows, .done = on_selected},
 	                    .rows = buf_with_limit(SIZE_MAX)};
 	call->handler_data = job;
 	directory_query_start(&job->search);

@@ -11,7 +11,8 @@ struct api_host;
 /* Handle erlmcp_auth:reinstate_keys/1. Changes nothing if an exception matches no suspended key. */
 void suspension_reinstate(struct api_host *host, struct api_call *call);
 
-/* Handle erlmcp_auth:suspend_keys/1. An ID that matches no active key is ignored. */
+/* Handle erlmcp_auth:suspend_keys/1, which also deletes all logins and browser sessions. An
+ * exception that matches no active key is ignored. */
 void suspension_suspend(struct api_host *host, struct api_call *call);
 
 #endif
