@@ -84,4 +84,7 @@ const char *config_nearest_kernel(const char *word);
  * error, because ignoring a misspelled setting could leave the node open. */
 bool config_is_unknown_variable(const char *name, const char *value);
 
+/* Add an error if a NAME=value entry is such a variable. */
+void config_report_unknown_variable(struct config *c, const char *entry);
+
 #endif

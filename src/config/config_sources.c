@@ -227,7 +227,7 @@ const char *config_getenv(const struct config_input *in, const char *name)
 	return NULL;
 }
 
-static void report_unknown_variable(struct config *c, const char *entry)
+void config_report_unknown_variable(struct config *c, const char *entry)
 {
 	const char *equals = strchr(entry, '=');
 	char name[CONFIG_LOCATION_MAX];
@@ -265,7 +265,7 @@ void config_from_environment(const struct config_input *in, struct config *c)
 	for (size_t i = 0; i < config_n_keys; i++)
 		apply_variable(in, c, i);
 	for (size_t i = 0; in->environment != NULL && in->environment[i] != NULL; i++)
-		report_unknown_variable(c, in->environment[i]);
+		config_report_unknown_variable(c, in->environment[i]);
 }
 
 /* --- Command line ---------------------------------------------------------------------------- */

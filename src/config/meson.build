@@ -1,5 +1,5 @@
 # Settings and logging.
-config_src = files('config.c', 'config_cookie.c', 'config_keys.c', 'config_nearest.c',
+config_src = files('config.c', 'config_cookie.c', 'config_keys.c', 'config_nearest.c', 'drop_ins.c',
   'config_print.c', 'config_report.c', 'config_sources.c', 'config_system.c', 'config_values.c', 'config_vm_args.c',
   'config_sections.c', 'config_timing.c', 'log.c', 'settings.c', 'vmargs.c',
   'weak_cookie.c')

@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "config/config.h"
+#include "config/drop_ins.h"
 #include "config/weak_cookie.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
@@ -238,12 +240,25 @@ json_t *config_check_files(const struct node_config *values, bool online)
 	return list;
 }
 
+static void check_drop_ins(json_t *list, const char *data_dir)
+{
+	struct config *found = xcalloc(1, sizeof *found);
+
+	config_check_drop_ins(found, data_dir);
+	for (size_t i = 0; i < found->n_diagnostics; i++)
+		add_diagnostic(list, &found->diagnostics[i]);
+	config_close(found);
+	free(found);
+}
+
 json_t *config_check(const struct config *config, bool online)
 {
 	json_t *list = json_array();
 	json_auto_t *files = config_check_files(&config->values, online);
 
 	check_settings(list, config);
+	if (online)
+		check_drop_ins(list, config->values.data_dir);
 	(void)json_array_extend(list, files);
 	check_remote_access(list, &config->values);
 	check_cookie_strength(list, &config->values);

@@ -13,6 +13,7 @@
 #include "lib/control/server.h"
 #include "lib/os/lockfile.h"
 #include "node/config_check.h"
+#include "node/confinement_check.h"
 #include "node/exposure_check.h"
 #include "node/feature/problems.h"
 #include "node/feature/secrets/key_file.h"
@@ -136,33 +137,6 @@ static enum config_problem_kind severity_of_unchecked(const struct node_config *
 	                                                               : PROBLEM_ERROR;
 }
 
-/* Only the running node knows its servers' tools. Its alarm names the first ineffective rule. */
-static void check_rules_confine(json_t *list, const struct node_config *config)
-{
-	const struct config_problems problems = {
-	    .list = list,
-	    .setting = "mcp_rules_file",
-	    .suggestion = "such a rule does not grant the tool; correct it with `erlmcp-admin "
-	                  "apply`, whose --check-all lists every such rule"};
-	const struct control_request request = {config->data_dir, "cluster-status", NULL, 0,
-	                                        REQUEST_TIMEOUT_MS};
-	AUTO_CONTROL_RESULT result = {0};
-	json_auto_t *status = NULL;
-	const json_t *alarm;
-
-	if (control_call(&request, &result) == ST_OK)
-		status = json_parse(buf_view(&result.out));
-	if (status == NULL) {
-		config_problems_add(
-		    &(struct config_problems){.list = list, .suggestion = "try again"},
-		    PROBLEM_ERROR, 0, "cannot check the rules in force: the node sent no status");
-		return;
-	}
-	alarm = json_find(json_object_get(status, "alarms"), "word", "rule_ineffective");
-	if (alarm != NULL)
-		config_problems_add(&problems, PROBLEM_ERROR, 0, json_get_str(alarm, "text"));
-}
-
 static uint64_t check_revision(json_t *list, const struct node_config *config,
                                json_t *const files[REVISION_PARTS])
 {
@@ -190,8 +164,9 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 	}
 	if (cause == NULL) {
 		json_t *servers = (number > 0 ? parts : files)[REVISION_SERVERS];
+		json_t *rules = (number > 0 ? parts : files)[REVISION_RULES];
 
-		check_rules_confine(list, config);
+		confinement_check(list, config->data_dir, rules);
 		exposure_check_in_force(list, config, servers, number > 0 ? text : NULL);
 		if (state_version < STATE_VERSION_0_11)
 			exposure_check_shared_pins(list, config, servers);

@@ -256,11 +256,14 @@ def test_new_tool_is_not_granted(tmp_path):
         lab.serve("files")
         apply(read_file="path")
         assert node.run("erlmcp", "validate", "--online").returncode == 0
-        apply(read_file="path", read_many="paths")
+        apply(read_file="path", read_many="paths", read_tree="root")
         wait_for_alarm(node, True)
+        history = node.admin("history").stdout
         done = node.run("erlmcp", "validate", "--online")
         assert done.returncode == 78
-        assert 'rule 1: tool "read_many" of files is not confined' in done.stdout
+        named = re.findall(r'rule 1: tool "(\w+)" of files is not confined', done.stdout)
+        assert sorted(named) == ["read_many", "read_tree"], done.stdout
+        assert node.admin("history").stdout == history
 
         node.stop()
         node.release = "erlmcp"

@@ -348,3 +348,36 @@ def test_restart_of_the_previous_release(host):
         assert "lose these settings: mcp_api_keys." in refusal
         host.write(**KEYS)
         host.run("erlmcp --dir node restart")
+
+
+DROP_IN = r"""[Service]
+#Environment=ERLMCP_COMMENT=1
+Environment=ERLMCP_HTTP_PORT=0 "ERLMCP_QUOTED=a ERLMCP_INSIDE=b" ERLMCP_EMPTY= \
+    ERLMCP_MCP_RULE_FILE=/etc/rules.json
+EnvironmentFile=-/etc/systemd/absent.env
+EnvironmentFile=/etc/systemd/more.env
+"""
+AS_SERVICE = """mount -t tmpfs none /etc/systemd && mount -t tmpfs none /var/lib &&
+mkdir -p /var/lib/erlmcp /etc/systemd/system/erlmcp.service.d &&
+printf %s "$1" >/etc/systemd/system/erlmcp.service.d/override.conf &&
+echo ERLMCP_FROM_FILE=1 >/etc/systemd/more.env && exec "$0" validate --online"""
+
+
+def test_unknown_variables_of_the_service(host, tmp_path):
+    """validate --online names the unknown variables that only the systemd service gets"""
+    if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
+        pytest.skip("mount namespaces are not available")
+
+    def find_unknown(data_dir):
+        done = subprocess.run(
+            ["unshare", "--mount", "sh", "-c", AS_SERVICE, host.lab.program("erlmcp"), DROP_IN],
+            env={"PATH": os.environ["PATH"], "HOME": str(tmp_path), "ERLMCP_DATA_DIR": data_dir},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        return done.returncode, re.findall(r"unknown environment variable (\w+)", done.stdout)
+
+    names = ["ERLMCP_QUOTED", "ERLMCP_MCP_RULE_FILE", "ERLMCP_FROM_FILE"]
+    assert find_unknown("/var/lib/erlmcp") == (78, names)
+    assert find_unknown(str(tmp_path)) == (0, [])
