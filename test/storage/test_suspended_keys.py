@@ -98,11 +98,12 @@ def test_recovery_and_split_brain():
         wait_until(
             lambda: "state_version => 4" in first.eval(SYNC_STATUS), WAIT_TIMEOUT_S, "version 4"
         )
-        recover(lab, first)
+        assert "logins of MCP clients (1)" in recover(lab, first)
         assert status_of(first, ann) == 401
         first.admin("key", "reinstate")
         assert status_of(first, ann) == 200
-        assert client.statuses() == {200}
+        assert client.statuses() == {401}
+        assert client.try_refresh(first).status == 400
         client = Client(lab, "ann", key=ann).redeem()
         browser = lab.sign_in("ann", ann)
 

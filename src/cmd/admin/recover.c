@@ -183,9 +183,8 @@ static bool suspend_keys(const struct cli *c, struct store *s, uint64_t index, s
 	return true;
 }
 
-/* A store at an earlier state version can be opened by a release that accepts the logins and
- * browser sessions of a suspended key. */
-static bool suspend_recovered_keys(const struct cli *c, struct store *s, uint64_t index)
+/* The lost writes may have revoked any of these. */
+static bool withdraw_credentials(const struct cli *c, struct store *s, uint64_t index)
 {
 	size_t keys = 0;
 	size_t logins = 0;
@@ -193,18 +192,14 @@ static bool suspend_recovered_keys(const struct cli *c, struct store *s, uint64_
 
 	if (!suspend_keys(c, s, index, &keys))
 		return false;
-	if (keys == 0 || store_version(s) >= STATE_VERSION_0_11)
-		return true;
 	if (!discard_table(c, s, &logins_table, index, &logins) ||
 	    !discard_table(c, s, &browser_sessions_table, index, &sessions))
 		return false;
 	if (logins + sessions > 0)
 		(void)printf(
-		    "discards: logins of MCP clients (%zu) and users' browser sessions (%zu), "
-		    "which\n"
-		    "          cannot be suspended at state version %u. Their users must sign in "
-		    "again.\n\n",
-		    logins, sessions, store_version(s));
+		    "discards: logins of MCP clients (%zu) and users' browser sessions (%zu).\n"
+		    "          Their users must sign in again.\n\n",
+		    logins, sessions);
 	return true;
 }
 
@@ -428,7 +423,7 @@ static int run_recovery(const struct cli *c, struct store *s, bool confirmed)
 	if (rejection != NULL)
 		return report_failure(c, rejection);
 	show_consequences(&r);
-	if (!suspend_recovered_keys(c, s, r.log.last_index + 1))
+	if (!withdraw_credentials(c, s, r.log.last_index + 1))
 		return CLI_FAILED;
 	if (confirmed)
 		return bootstrap_recovered(c, &r, s);
