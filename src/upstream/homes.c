@@ -9,6 +9,7 @@
 #include "upstream/instance/state.h"
 #include "upstream/instance/state_loss.h"
 #include "upstream/process/confinement.h"
+#include "upstream/process/disk_quota.h"
 #include "upstream/process/homes.h"
 #include "upstream/process/pool.h"
 
@@ -62,18 +63,25 @@ void upstream_set_home_presence(struct provider *provider, const struct affinity
 		state_loss_record_present_files(inst);
 }
 
-static bool has_principal(const void *arg, const struct upstream *up, const char *principal)
+void upstream_home_owner(const char *principal, char ret[HOME_OWNER_SIZE])
 {
-	return up->config->sandbox != NULL && principal != NULL && strcmp(principal, arg) == 0;
+	disk_quota_principal_id(principal, ret);
+}
+
+static bool has_owner(const void *arg, const struct upstream *up, const char *principal)
+{
+	char owner[HOME_OWNER_SIZE];
+
+	disk_quota_owner(up, principal, owner);
+	return up->config->sandbox != NULL && strcmp(owner, arg) == 0;
 }
 
 /* The block stops these processes too, but a node that was cut off may never see it. */
-void upstream_set_remove_homes(struct upstream_set *set, const char *principal, int64_t removal_ms)
+void upstream_set_remove_homes(struct upstream_set *set, const char *owner, int64_t removal_ms)
 {
-	if (!homes_add_removal(confinement_homes(set), principal, removal_ms))
+	if (!homes_add_removal(confinement_homes(set), owner, removal_ms))
 		return;
-	process_pool_condemn(set->processes, has_principal, principal,
-	                     "an operator has removed its user");
+	process_pool_condemn(set->processes, has_owner, owner, "an operator has removed its user");
 	if (set->options.sandbox.abi != 0)
 		confinement_sweep_soon(set->confinement);
 }

@@ -45,8 +45,11 @@ void upstream_write_home_claim(const struct provider *provider, const char *prin
 void upstream_set_home_presence(struct provider *provider, const struct affinity_key *key,
                                 enum home_presence presence);
 
-/* Delete the homes that the principal had before an operator removed its user at a Unix time, and
- * kill the processes in them. Call this only for a removal that the cluster has recorded. */
-void upstream_set_remove_homes(struct upstream_set *set, const char *principal, int64_t removal_ms);
+/* Write the ID under which a principal owns homes. It is a digest, and so holds no name. */
+void upstream_home_owner(const char *principal, char ret[HOME_OWNER_SIZE]);
+
+/* Delete the homes that this owner had before an operator removed its user at a Unix time, and kill
+ * the processes in them. Call this only for a removal that the cluster has recorded. */
+void upstream_set_remove_homes(struct upstream_set *set, const char *owner, int64_t removal_ms);
 
 #endif

@@ -336,7 +336,7 @@ def test_files_that_an_install_script_leaves_in_its_home(registry):
         mark = lab.log.mark()
         rewrite(lab, a={"command": "python3", "args": [server_path("hostile_server.py")]})
         wait_until(lambda: lab.log.grep("MCP server a: 1 tool", mark), 60, "the entry has changed")
-        assert shell("bob", "ls -A ~") == "ok listed"
+        assert shell("bob", "ls -A ~") == "ok "
 
 
 @pytest.mark.parametrize("source", ["environment", "npmrc"])

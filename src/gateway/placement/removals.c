@@ -3,18 +3,17 @@
 #include <stdio.h>
 
 #include "auth/identity/tables.h"
-#include "auth/identity/user.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/json_text.h"
 #include "upstream/homes.h"
 
-static void remove_homes(const struct removals *removals, const char *principal,
+static void remove_homes(const struct removals *removals, const char *owner,
                          const struct table_row *row)
 {
 	json_auto_t *record = json_parse(row->value);
 
-	upstream_set_remove_homes(removals->gateway->config.upstreams, principal,
+	upstream_set_remove_homes(removals->gateway->config.upstreams, owner,
 	                          json_get_int(record, "created_ms"));
 }
 
@@ -22,24 +21,26 @@ static bool on_block(struct table_mirror *mirror, const struct table_row *old,
                      const struct table_row *row)
 {
 	json_auto_t *principals = block_removed_principals(row);
+	char owner[HOME_OWNER_SIZE];
 
 	(void)old;
-	for (size_t i = 0; i < json_array_size(principals); i++)
-		remove_homes(CONTAINER_OF(mirror, struct removals, blocks),
-		             json_string_value(json_array_get(principals, i)), row);
+	for (size_t i = 0; i < json_array_size(principals); i++) {
+		upstream_home_owner(json_string_value(json_array_get(principals, i)), owner);
+		remove_homes(CONTAINER_OF(mirror, struct removals, blocks), owner, row);
+	}
 	return true;
 }
 
 static bool on_lifted_block(struct table_mirror *mirror, const struct table_row *old,
                             const struct table_row *row)
 {
-	char principal[USER_NAME_MAX];
+	char owner[HOME_OWNER_SIZE];
 
 	(void)old;
 	if (row == NULL)
 		return true;
-	(void)snprintf(principal, sizeof principal, "%.*s", (int)row->key.len, row->key.at);
-	remove_homes(CONTAINER_OF(mirror, struct removals, lifted), principal, row);
+	(void)snprintf(owner, sizeof owner, "%.*s", (int)row->key.len, row->key.at);
+	remove_homes(CONTAINER_OF(mirror, struct removals, lifted), owner, row);
 	return true;
 }
 

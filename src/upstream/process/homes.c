@@ -203,15 +203,12 @@ const char *homes_name_of(const char *principal)
 
 /* --- Removals -------------------------------------------------------------------------------- */
 
-bool homes_add_removal(struct homes *homes, const char *principal, int64_t removal_ms)
+bool homes_add_removal(struct homes *homes, const char *owner, int64_t removal_ms)
 {
-	char owner[HOME_OWNER_SIZE];
-
-	if (removal_ms <= homes_find_removal(homes, principal))
+	if (removal_ms <= json_get_int(homes->removals, owner))
 		return false;
 	if (homes->removals == NULL)
 		homes->removals = json_object();
-	disk_quota_principal_id(principal, owner);
 	(void)json_object_set_new(homes->removals, owner, json_integer(removal_ms));
 	return true;
 }

@@ -41,9 +41,9 @@ CHECKED bool homes_compute_id(const struct homes *homes, const struct upstream *
 /* Return the name of a key's holder, or else the principal itself. The result points into it. */
 const char *homes_name_of(const char *principal);
 
-/* Note that an operator removed the user with this principal at a Unix time. Returns false if that
- * or a later removal was known. */
-bool homes_add_removal(struct homes *homes, const char *principal, int64_t removal_ms);
+/* Note that an operator removed the user with this SANDBOX_OWNER_ID at a Unix time. Returns false
+ * if that or a later removal was known. */
+bool homes_add_removal(struct homes *homes, const char *owner, int64_t removal_ms);
 
 /* Return the Unix time of the principal's latest removal, or 0. principal may be NULL. */
 int64_t homes_find_removal(const struct homes *homes, const char *principal);

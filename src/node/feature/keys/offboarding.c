@@ -10,6 +10,7 @@
 #include "node/api/api_state.h"
 #include "node/api/host.h"
 #include "node/feature/keys/query.h"
+#include "upstream/homes.h"
 
 enum { MESSAGE_MAX = 512 };
 
@@ -87,19 +88,21 @@ static void plan_lasting_removal(struct offboarding *job, const struct table_row
 {
 	json_auto_t *principals = block_removed_principals(block);
 	json_auto_t *record = json_parse(block->value);
+	char owner[HOME_OWNER_SIZE];
 	char value[64];
 
 	(void)snprintf(value, sizeof value, "{\"created_ms\":%lld}",
 	               json_get_int(record, "created_ms"));
-	for (size_t i = 0; i < json_array_size(principals); i++)
-		add_step(
-		    job, USER_BLOCKS,
-		    (struct table_request){.table = &removals_table,
-		                           .action = TABLE_PUT,
-		                           .key = json_string_value(json_array_get(principals, i)),
-		                           .value = text_view(value),
-		                           .expires_ms = job->search.now_ms + REMOVAL_KEPT_MS,
-		                           .lifetime_ms = REMOVAL_KEPT_MS});
+	for (size_t i = 0; i < json_array_size(principals); i++) {
+		upstream_home_owner(json_string_value(json_array_get(principals, i)), owner);
+		add_step(job, USER_BLOCKS,
+		         (struct table_request){.table = &removals_table,
+		                                .action = TABLE_PUT,
+		                                .key = owner,
+		                                .value = text_view(value),
+		                                .expires_ms = job->search.now_ms + REMOVAL_KEPT_MS,
+		                                .lifetime_ms = REMOVAL_KEPT_MS});
+	}
 }
 
 static bool deletes_from_table(enum offboarding_action action, enum user_table_id id)
