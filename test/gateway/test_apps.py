@@ -17,6 +17,13 @@ TOOL_SETS = {
     "both": {"upstreams": {"weather": {}, "crm": {}}},
     "desk": {"upstreams": {"weather": {"tools": ["*"]}}},
 }
+# Hosts read all of these alike, but the gateway cannot decode a NUL in a key or half a character.
+EMBEDDED = [
+    {"type": "resource", "resource": {"uri": PAGE, "text": "<p>"}},
+    {"type": "resource", "resource": {"uri": PAGE, "text": "<p>"}, "\0": 1},
+    {"type": "resource", "resource": {"uri": PAGE, "text": "<p>", "\0": 1}},
+    {"type": "resource", "resource": {"uri": PAGE + "\ud800", "text": "<p>"}},
+]
 
 
 def links(uri):
@@ -44,6 +51,7 @@ def start_cluster():
         tool("think", ui={"visibility": ["model"]}),
         resources=[PAGE, "ui://widget/data"],
         resourceTemplates=["ui://widget/{id}"],
+        content=EMBEDDED,
     )
     crm = upstream("crm", ["save"], {"state": "cluster"}, resources=["doc://status"])
     with Gateway(3, weather=weather, crm=crm) as lab:
@@ -119,6 +127,11 @@ def test_endpoint_of_one_server_has_its_pages(lab, path, prefix):
     assert call(alice, "refresh") == "weather"
     assert read(alice, "doc://status") != "crm"
     assert call(alice, "crm_save") != "crm"
+
+
+def test_own_endpoint_keeps_embedded_pages(lab):
+    result = host(lab, "/mcp/weather").request("tools/call", name="show")["result"]
+    assert result["content"][1:] == EMBEDDED
 
 
 def test_only_server_has_its_pages_until_another_is_added():

@@ -71,15 +71,28 @@ static void rewrite_uri(struct link_rewriter *rewriter, json_t *object)
 	rewriter->changed = true;
 }
 
+/* An opaque string is not valid text, but a host can still take it for the URI of a page. */
 static bool names_page(const json_t *object)
 {
-	const char *uri = json_opt_str(object, "uri");
+	json_auto_t *uri = payload_member(object, "uri");
 
-	return uri != NULL && apps_is_page(uri);
+	if (payload_type(uri) != JSON_STRING)
+		return false;
+	return payload_is_opaque(uri) || apps_is_page(json_string_value(uri));
+}
+
+/* Any of the objects may be opaque, for example because it repeats a key. */
+static bool has_page(json_t *item, bool is_message)
+{
+	json_auto_t *block = is_message ? payload_member(item, "content") : json_incref(item);
+	json_auto_t *resource = payload_member(block, "resource");
+
+	return names_page(block) || names_page(resource);
 }
 
 /* Return a new reference to result, with the links and embedded resources in its array `key`
- * rewritten. Some hosts display an embedded page, so those are removed like the links to one. */
+ * rewritten. Some hosts display an embedded page, so those are removed like the links to one.
+ * Returns NULL if the array is too complex to be searched for them. */
 static json_t *rewrite_items(struct link_rewriter *rewriter, json_t *result, const char *key)
 {
 	const bool messages = strcmp(key, "messages") == 0;
@@ -87,20 +100,22 @@ static json_t *rewrite_items(struct link_rewriter *rewriter, json_t *result, con
 	const bool removes_pages = rewriter->view.hides_apps && rewriter->requested == NULL;
 	json_auto_t *opaque = payload_member(result, key);
 	json_auto_t *items = payload_expand(opaque, messages ? 4 : 3);
-	json_t *kept = json_array();
+	json_t *kept;
 	json_t *item;
 	size_t i;
 
+	if (removes_pages && opaque != NULL && items == NULL)
+		return NULL;
+	kept = json_array();
 	json_array_foreach (items, i, item) {
 		json_t *block = messages ? json_object_get(item, "content") : item;
-		json_t *resource = json_object_get(block, "resource");
 
-		if (removes_pages && (names_page(block) || names_page(resource))) {
+		if (removes_pages && has_page(item, messages)) {
 			rewriter->changed = true;
 			continue;
 		}
 		rewrite_uri(rewriter, block);
-		rewrite_uri(rewriter, resource);
+		rewrite_uri(rewriter, json_object_get(block, "resource"));
 		(void)json_array_append(kept, item);
 	}
 	if (rewriter->changed)

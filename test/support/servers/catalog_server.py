@@ -2,8 +2,8 @@
 
 FILE is a JSON object with "label", any of "tools", "resources", "resourceTemplates" and "prompts",
 and optionally "gate" (a file to wait for before the handshake), "ignore" (methods that get no
-response), "cursor" (returned with every page of tools) and "read" (added to the result of
-resources/read). Every result names the label.
+response), "cursor" (returned with every page of tools), "content" (added to that of each tool
+result) and "read" (added to the result of resources/read). Every result names the label.
 """
 
 import json
@@ -49,7 +49,7 @@ def call_tool(name, arguments):
     links = [
         {"type": "resource_link", "name": "link", "uri": uri} for uri in arguments.get("links", [])
     ]
-    return {"content": [{"type": "text", "text": text}, *links], **meta}
+    return {"content": [{"type": "text", "text": text}, *links, *SPEC.get("content", [])], **meta}
 
 
 def respond(request):
