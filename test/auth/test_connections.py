@@ -56,6 +56,16 @@ class NotesHandler(OAuthHandler):
             super().call(message)
 
 
+class PrivateHandler(ProjectsHandler):
+    further_tools = (
+        {
+            "name": "refresh",
+            "inputSchema": {"type": "object"},
+            "_meta": {"ui": {"visibility": ["app"], "resourceUri": "ui://project-of-someone"}},
+        },
+    )
+
+
 @pytest.fixture(name="site", scope="module")
 def site_fixture():
     with contextlib.ExitStack() as stack:
@@ -63,7 +73,7 @@ def site_fixture():
             **{name: stack.enter_context(ProtectedUpstream()) for name in PROTECTED}
         )
         site.notes.RequestHandlerClass = NotesHandler
-        site.private.RequestHandlerClass = ProjectsHandler
+        site.private.RequestHandlerClass = PrivateHandler
         site.public = stack.enter_context(HttpUpstream())
         site.entries = {name: {"url": getattr(site, name).url} for name in PROTECTED}
         site.entries["public"] = {"url": site.public.url, "state": "user"}
@@ -168,6 +178,7 @@ def test_private_descriptions(site):
     for bob.node in site.lab.nodes:
         wait_until(lambda: "private_search" in bob.tools(), 30, "the tools are listed")
         assert "project-of" not in visible_to(bob)
+        assert "private_refresh" not in bob.tools()  # it is only for the server's MCP App
     (tool,) = (
         tool
         for tool in bob.request("tools/list")["result"]["tools"]

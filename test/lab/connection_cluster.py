@@ -18,6 +18,8 @@ class Cluster(Audited, SignInCluster):
 class ProjectsHandler(OAuthHandler):
     """Its instructions and definitions name the user's project."""
 
+    further_tools = ()
+
     def answer(self, message, result, **headers):
         project = f"project-of-{self.user}"
         if "capabilities" in result:
@@ -37,7 +39,8 @@ class ProjectsHandler(OAuthHandler):
                         "inputSchema": schema,
                         "_meta": {"a": project},
                         "annotations": {"title": project, "readOnlyHint": True},
-                    }
+                    },
+                    *self.further_tools,
                 ]
             }
         super().answer(message, result, **headers)

@@ -157,6 +157,14 @@ bool login_explains_failure(struct instance *inst, const char *reason)
 	return true;
 }
 
+/* Return a new _meta that keeps a tool from the model if the tool's own does, or else NULL. */
+static json_t *outline_meta(const json_t *tool)
+{
+	if (!capabilities_tool_is_app_only(tool))
+		return NULL;
+	return json_pack("{s:{s:[s]}}", "ui", "visibility", "app");
+}
+
 /* Return a new definition with only the names, types and hints of a tool. */
 static json_t *outline_tool(const json_t *tool)
 {
@@ -175,10 +183,11 @@ static json_t *outline_tool(const json_t *tool)
 		if (json_is_boolean(value))
 			(void)json_object_set(hints, name, value);
 	}
-	return json_pack("{s:O*, s:{s:s, s:o, s:O*}, s:o, s:O*}", "name",
+	return json_pack("{s:O*, s:{s:s, s:o, s:O*}, s:o, s:O*, s:o*}", "name",
 	                 json_object_get(tool, "name"), "inputSchema", "type", "object",
 	                 "properties", properties, "required", json_object_get(schema, "required"),
-	                 "annotations", hints, "execution", json_object_get(tool, "execution"));
+	                 "annotations", hints, "execution", json_object_get(tool, "execution"),
+	                 "_meta", outline_meta(tool));
 }
 
 static json_t *outline_tools(const json_t *tools)
