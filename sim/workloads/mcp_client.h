@@ -16,8 +16,9 @@
 
 enum {
 	CALLERS_MAX = 8,
-	CALLER_CONCURRENCY = 2, /* concurrent tool calls per client */
-	CALLER_TOKEN_MAX = 192, /* buffer size for a requestState or task ID */
+	CALLER_CONCURRENCY = 2,     /* concurrent tool calls per client */
+	CALLER_TOKEN_MAX = 192,     /* buffer size for a requestState or task ID */
+	CALLER_EVENT_ID_MAX = 2048, /* an event ID can contain its request */
 	CALLER_TIMEOUT_US =
 	    15000000, /* shorter than the SDKs' timeout, longer than any fast tool */
 };
@@ -55,7 +56,7 @@ struct caller_stream {
 	bool streaming;
 	unsigned rejections;
 	int64_t retry_us;
-	char last_event_id[SSE_EVENT_ID_MAX]; /* empty if none was received */
+	char last_event_id[CALLER_EVENT_ID_MAX]; /* empty if none was received */
 };
 
 /* Client-side state of one simulated tools/call, from the first request to the final response. */
@@ -94,9 +95,9 @@ struct tool_call {
 	unsigned variant; /* variant of the last elicitation; see tools_expected_input() */
 	double progress;  /* latest progress value received */
 	int64_t retry_us;
-	char last_event_id[SSE_EVENT_ID_MAX]; /* empty if none was received */
-	char resume_token[CALLER_TOKEN_MAX];  /* requestState, task ID or empty */
-	bool is_task;                         /* resume_token is a task ID */
+	char last_event_id[CALLER_EVENT_ID_MAX]; /* empty if none was received */
+	char resume_token[CALLER_TOKEN_MAX];     /* requestState, task ID or empty */
+	bool is_task;                            /* resume_token is a task ID */
 };
 
 /* One simulated MCP client, with its session and its concurrent tool calls. */
@@ -165,8 +166,8 @@ void callers_check(struct world *w);
 void caller_set_timer(struct mcp_caller *c, unsigned timer, int64_t delay_us);
 /* The parsed fields of one server-sent event, as written by sse_append_event(). */
 struct caller_sse_event {
-	char id[SSE_EVENT_ID_MAX]; /* empty if absent */
-	int64_t retry_ms;          /* negative if absent */
+	char id[CALLER_EVENT_ID_MAX]; /* empty if absent */
+	int64_t retry_ms;             /* negative if absent */
 	const char *data; /* NUL-terminated, points into the parsed input; NULL if absent */
 };
 
