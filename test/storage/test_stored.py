@@ -57,6 +57,7 @@ class Opened(StoredCluster):
         for token, user in self.contents["sign_ins"].items():
             grant = {"user": user, "revoked": False, "client_id": CLIENT_ID, "refresh_token": token}
             self.provider.refresh_tokens[token] = grant
+            self.provider.claims[user] = {"iat": self.contents["time"]}  # by the node's clock
         if KERNEL_ABI < 1:
             self.settings["ERLMCP_UPSTREAM_SANDBOX"] = "off"
         self.shift_clock(self.contents["time"] - time.time())
@@ -133,8 +134,6 @@ def test_data_directory(name):
     with Opened(name) as lab:
         contents = lab.contents
         lab.place_homes()
-        # A refresh needs no ID token, which would carry the real time.
-        lab.provider.complete_response = lambda response, *_: response
         lab.start()
         lab.check_reports(*contents["reports"].keys() - {"calls"})
         lab.check_audit_log()
@@ -172,7 +171,6 @@ def test_backup(name):
         lab.check_revision()
         lab.check_keys()
         lab.check_results()
-        lab.shift_clock(0)  # the provider's tokens carry the real time
         for person in lab.contents["people"]:
             user = Client(lab, person["name"]).redeem().user(lab.member).initialize()
             token = call_when_listed(user, "tracker_env").split()[1]
