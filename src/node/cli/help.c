@@ -162,7 +162,8 @@ static const char *find_program(const char *word)
 	               "stdio stop validate"},
 	    {"erlmcp-admin",
 	     "apply backup bug-report calls can-i cluster connections diff doctor drain explain "
-	     "history in-flight key lift-quarantine log-level logs may-stop metrics pin restore "
+	     "history home in-flight key lift-quarantine log-level logs may-stop metrics pin "
+	     "restore "
 	     "rollback secrets-key servers show timeline upstreams usage user"},
 	};
 
