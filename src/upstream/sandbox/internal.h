@@ -57,6 +57,8 @@ struct private_dirs {
 
 /* launcher.c */
 
+enum { EXIT_CANNOT_EXECUTE = 126, EXIT_NOT_FOUND = 127 }; /* as in the shell */
+
 /* Write a printf-style message to stderr and exit with code 126. */
 _Noreturn void launcher_fail(const char *fmt, ...) PRINTF(1, 2);
 /* Return a new printf-style string. */

@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,44 +16,7 @@
 #include "upstream/sandbox/policy.h"
 #include "upstream/sandbox/supervisor.h"
 
-enum { EXIT_CANNOT_EXECUTE = 126, EXIT_NOT_FOUND = 127 }; /* as in the shell */
-
 #define DEFAULT_PATH "/bin:/usr/bin"
-
-void launcher_fail(const char *fmt, ...)
-{
-	va_list args;
-
-	va_start(args, fmt);
-	(void)fputs("sandbox: ", stderr);
-	(void)vfprintf(stderr, fmt, args);
-	(void)fputc('\n', stderr);
-	va_end(args);
-	_exit(EXIT_CANNOT_EXECUTE);
-}
-
-char *launcher_format(const char *fmt, ...)
-{
-	va_list args;
-	char *text;
-	int len;
-
-	va_start(args, fmt);
-	len = vasprintf(&text, fmt, args);
-	va_end(args);
-	if (len < 0)
-		launcher_fail("out of memory");
-	return text;
-}
-
-void string_list_add(struct string_list *list, char *item)
-{
-	list->items = (char **)reallocarray((void *)list->items, list->n + 2, sizeof *list->items);
-	if (list->items == NULL)
-		launcher_fail("out of memory");
-	list->items[list->n++] = item;
-	list->items[list->n] = NULL;
-}
 
 /* --- Policy ---------------------------------------------------------------------------------- */
 
