@@ -36,13 +36,14 @@ static void add_detail(json_t *row, const json_t *json, const struct call_record
 	    rejected != NULL ? call_outcome_parse(rejected) : record->outcome;
 	const bool with_groups =
 	    outcome == CALL_OUTCOME_FORBIDDEN || json_object_get(json, "scopes") != NULL;
+	const bool is_change = json_object_get(json, "via") != NULL;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	if (json_object_get(json, "detail") != NULL)
-		buf_printf(&text, "; %s", json_get_str(json, "detail"));
+	if (is_change && record->detail != NULL)
+		buf_printf(&text, "; %s", record->detail);
 	if (json_object_get(json, "operator") != NULL)
 		buf_printf(&text, "; by %s", json_get_str(json, "operator"));
-	if (json_object_get(json, "via") != NULL)
+	if (is_change)
 		buf_printf(&text, "; via %s", json_get_str(json, "via"));
 	if (rejected != NULL)
 		buf_printf(&text, "; %s when resent", rejected);
@@ -56,7 +57,7 @@ static void add_detail(json_t *row, const json_t *json, const struct call_record
 	}
 	if (record->reason != NULL)
 		buf_printf(&text, "; %s", record->reason);
-	if (record->detail != NULL)
+	if (!is_change && record->detail != NULL)
 		buf_printf(&text, "; %s", record->detail);
 	if (text.len > 2 && buf_text(&text) != NULL)
 		query_add_cell(row, buf_text(&text) + 2);
