@@ -170,6 +170,16 @@ static void search_for(const struct directory *directory, const char *user, user
 
 /* --- Names ----------------------------------------------------------------------------------- */
 
+static void collect_jwt_principal(json_t *account, const struct table_row *row)
+{
+	json_t *principal = read_member(row, "jwt_principal");
+
+	if (principal != NULL)
+		(void)json_object_update_missing_new(
+		    account, json_pack("{s:o, s:o*}", "jwt_principal", principal, "used_ms",
+		                       read_member(row, "used_ms")));
+}
+
 static void collect_principals(void *arg, enum user_table_id id, const struct table_row *row,
                                const char *user)
 {
@@ -181,22 +191,28 @@ static void collect_principals(void *arg, enum user_table_id id, const struct ta
 		    json_pack("{s:o*, s:o*}", "principal", read_member(row, "principal"), "aliases",
 		              read_member(row, "aliases")));
 	if (id == USER_LAST_USE || id == USER_BLOCKS)
-		(void)json_object_update_missing_new(
-		    json_object_get(arg, user),
-		    json_pack("{s:o*}", "jwt_principal", read_member(row, "jwt_principal")));
+		collect_jwt_principal(json_object_get(arg, user), row);
 }
 
-/* A provider can rename a user, whose files must not go with the removal of the former name. */
-static void drop_shared_jwt_principal(json_t *account, json_t *names, json_t *everyone)
+/* A provider can rename a user, whose files go with the removal of the current name only. That is
+ * the name with which they sign in, or else the one that was used last. */
+static void drop_jwt_principal_if_renamed(json_t *account, json_t *names, json_t *everyone)
 {
+	json_t *principal = json_object_get(account, "jwt_principal");
+	json_auto_t *holder = json_pack("{s:O*}", "principal", principal);
 	const char *name;
 	json_t *other;
 
 	json_object_foreach (everyone, name, other) {
+		const bool is_used_later =
+		    json_equal(principal, json_object_get(other, "jwt_principal")) == 1 &&
+		    json_get_int(other, "used_ms") >= json_get_int(account, "used_ms");
+
 		if (json_object_get(names, name) == NULL &&
-		    json_equal(json_object_get(account, "jwt_principal"),
-		               json_object_get(other, "jwt_principal")) == 1)
+		    (is_used_later || accounts_are_linked(other, holder))) {
 			(void)json_object_del(account, "jwt_principal");
+			return;
+		}
 	}
 }
 
@@ -228,7 +244,7 @@ json_t *directory_find_names(const struct directory *directory, const char *user
 		}
 	}
 	json_object_foreach (names, name, account)
-		drop_shared_jwt_principal(account, names, everyone);
+		drop_jwt_principal_if_renamed(account, names, everyone);
 	return names;
 }
 

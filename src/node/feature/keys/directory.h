@@ -60,7 +60,7 @@ typedef void (*user_row_cb)(void *arg, enum user_table_id id, const struct table
 
 /* Return a new object whose keys are all stored spellings of all names of a user's account, also in
  * expired rows. Each value has the name's "principal" and "aliases", if it has them, and the
- * "jwt_principal" of its last use unless another user shares that. */
+ * "jwt_principal" and "used_ms" of its last use, unless that principal now has another name. */
 json_t *directory_find_names(const struct directory *directory, const char *user);
 
 /* Call cb for the rows of the result of directory_find_names(), or all rows if names is NULL. */
