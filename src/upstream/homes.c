@@ -26,12 +26,11 @@ const char *upstream_set_node_name(const struct upstream_set *set)
 	return set->options.sandbox.node;
 }
 
-bool upstream_find_home_rank(const struct provider *provider, const char *principal,
-                             bool is_fallback, int64_t *ret)
+bool upstream_find_home_rank(const struct provider *provider, const char *principal, int64_t *ret)
 {
 	const struct upstream *up = (const struct upstream *)provider;
 
-	return homes_find_rank(confinement_homes(up->set), up, principal, is_fallback, ret) == 0;
+	return homes_find_rank(confinement_homes(up->set), up, principal, ret) == 0;
 }
 
 bool upstream_read_home_claim(const struct provider *provider, const char *principal,

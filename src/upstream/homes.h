@@ -30,7 +30,7 @@ const char *upstream_set_node_name(const struct upstream_set *set);
 /* Store the home_entry_rank() of the principal's home on this node in *ret. Returns false if the
  * disk fails or does not respond. */
 CHECKED bool upstream_find_home_rank(const struct provider *provider, const char *principal,
-                                     bool is_fallback, int64_t *ret);
+                                     int64_t *ret);
 
 /* Read what this node was last told about the original of the principal's files. Returns false if
  * the disk fails or does not respond. */

@@ -112,6 +112,31 @@ def test_node_with_the_files_is_drained(three, server):
     assert pathlib.Path(copy["path"], "notes").read_text(encoding="utf-8") == "meanwhile"
 
 
+def test_disk_fails_for_a_moment(three):
+    """a search is repeated if a node could not read its home, even if no other knows of that one"""
+
+    def claims():
+        return {
+            path for node in three.nodes for path in pathlib.Path(node.data).glob("homes/.claims/*")
+        }
+
+    first, second, _ = three.nodes
+    of_others = claims()
+    erin = team.User(first, "erin").initialize()
+    save(erin, "of erin")
+    (home,) = homes(first, "erin")
+    wait_until(lambda: len(claims() - of_others) == 3, WAIT_TIMEOUT_S, "all nodes know")
+    rank = pathlib.Path(home["path"]).with_name("rank")
+    saved = rank.rename(rank.with_name("saved"))
+    rank.touch()  # reading it as a link fails
+    for claim in claims() - of_others:
+        claim.unlink()
+    session = visit(erin, second)
+    assert run(session, LOAD).startswith("ok none")
+    saved.replace(rank)
+    wait_for_notes(session, "of erin")
+
+
 def test_node_with_the_files_is_down(three):
     """a new session is told, also after the others restart, and a removal reaches the node later"""
     first, second, third = three.nodes
@@ -252,3 +277,8 @@ def test_removal_of_a_token_holder():
         node.admin("user", "remove", "leaver")
         wait_until(lambda: "of the leaver" not in notes(node), WAIT_TIMEOUT_S, "the deletion")
         assert run(renamed, LOAD) == "ok of the renamed"
+
+        holder("former", "3")
+        save(holder("current", "3"), "of another renamed")
+        node.admin("user", "remove", "current")
+        wait_until(lambda: notes(node) == ["of the renamed"], WAIT_TIMEOUT_S, "the deletion")

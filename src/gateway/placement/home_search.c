@@ -20,10 +20,11 @@
 
 enum {
 	ANSWER_TIMEOUT_US = 2000000,
-	PAUSE_US = 1000000,    /* between two searches or checks that no event calls for */
-	RETRY_US = 30000000,   /* between searches while the original is elsewhere */
-	PROMPT_CHECKS = 16,    /* calls of an instance after which its home is checked at once */
-	LATE_CHECKS = 3,       /* after a call, for a server that writes in the background */
+	PAUSE_US = 1000000,  /* between two searches or checks that no event calls for */
+	RETRY_US = 30000000, /* between searches while the original is elsewhere */
+	RETRIES_MAX = 6,     /* of a search in which a node could not tell, with doubling pauses */
+	PROMPT_CHECKS = 16,  /* calls of an instance after which its home is checked at once */
+	LATE_CHECKS = 3,     /* after a call, for a server that writes in the background */
 	SEARCHES_PER_TICK = 4, /* for which no call waits */
 	CHECKS_PER_TICK = 16,  /* likewise */
 	UPSTREAM_NAME_SIZE = 129,
@@ -62,6 +63,7 @@ struct round {
 	size_t n_awaited;
 	struct home_answer answers[MEMBERS_MAX + 1];
 	size_t n_answers;
+	bool is_incomplete; /* a node could not tell, as when its disk is slow */
 };
 
 struct home_search {
@@ -75,9 +77,10 @@ struct home_search {
 	struct home_choice choice;
 	int64_t own_rank;
 	bool is_outdated;
-	uint64_t arrivals;       /* of the finder, when the last search began */
-	uint64_t advertisements; /* of the policy, likewise */
-	int64_t searched_us;     /* when it ended */
+	unsigned incomplete_rounds; /* in a row */
+	uint64_t arrivals;          /* of the finder, when the last search began */
+	uint64_t advertisements;    /* of the policy, likewise */
+	int64_t searched_us;        /* when it ended */
 
 	unsigned calls;
 	unsigned checks_left;
@@ -183,7 +186,7 @@ static bool answer_locally(const struct home_finder *finder, const struct provid
 	                         .can_start = placement_policy_can_start(finder->policy, provider)};
 	(void)snprintf(ret->own.node, sizeof ret->own.node, "%s",
 	               upstream_set_node_name(finder->gateway->config.upstreams));
-	return upstream_find_home_rank(provider, principal, false, &ret->own.rank) &&
+	return upstream_find_home_rank(provider, principal, &ret->own.rank) &&
 	       upstream_read_home_claim(provider, principal, &ret->known);
 }
 
@@ -264,6 +267,7 @@ static void conclude(struct home_search *search)
 
 	search->choice = home_choose(round->answers, round->n_answers, &search->finder->members);
 	search->searched_us = frontend_now_us(frontend_of(search->finder));
+	search->incomplete_rounds = round->is_incomplete ? search->incomplete_rounds + 1 : 0;
 	drop_round(search);
 	if (search->choice.is_news)
 		announce_claim(search);
@@ -320,6 +324,8 @@ static void on_answer(struct home_finder *finder, uint64_t from, struct cursor *
 	}
 	if (is_known)
 		round->answers[round->n_answers++] = answer;
+	else
+		round->is_incomplete = true;
 	if (round->n_awaited == 0)
 		complete(round->search);
 }
@@ -372,6 +378,8 @@ bool home_search_start(struct home_search *search)
 	send_queries(search);
 	if (answer_locally(finder, search->provider, search->principal, &round->answers[0]))
 		search->own_rank = round->answers[round->n_answers++].own.rank;
+	else
+		round->is_incomplete = true;
 	if (round->n_awaited > 0)
 		return true;
 	conclude(search);
@@ -449,6 +457,9 @@ bool home_search_is_due(const struct home_search *search)
 		return false;
 	if (search->arrivals != finder->arrivals)
 		return true;
+	if (search->incomplete_rounds > 0 && search->incomplete_rounds <= RETRIES_MAX &&
+	    age_us >= (int64_t)PAUSE_US << (search->incomplete_rounds - 1))
+		return true;
 	if (home_search_presence(search) != HOME_ELSEWHERE)
 		return false;
 	return age_us >= RETRY_US ||
@@ -458,12 +469,10 @@ bool home_search_is_due(const struct home_search *search)
 /* The other nodes must learn of the first file before this one can fail. */
 static void check_for_files(struct home_search *search)
 {
-	const bool is_fallback = home_search_presence(search) == HOME_ELSEWHERE;
 	int64_t rank;
 
 	search->checked_us = frontend_now_us(frontend_of(search->finder));
-	if (!upstream_find_home_rank(search->provider, search->principal, is_fallback, &rank) ||
-	    rank == 0)
+	if (!upstream_find_home_rank(search->provider, search->principal, &rank) || rank == 0)
 		return;
 	search->own_rank = rank;
 	search->checks_left = 0;

@@ -11,8 +11,9 @@
  * files are absent; the next search corrects one that is wrong or lost.
  *
  * The owner of an instance searches again when the result may have changed: the instance has
- * written its first file, another claim has arrived, a node has started, or the files are elsewhere
- * and a node's capacity has changed. placement.c then moves the instance once it is idle.
+ * written its first file, another claim has arrived, a node has started or could not read its disk,
+ * or the files are elsewhere and a node's capacity has changed. placement.c then moves the instance
+ * once it is idle.
  *
  * HTTP thread only. */
 #ifndef GATEWAY_PLACEMENT_HOME_SEARCH_H

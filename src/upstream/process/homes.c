@@ -18,8 +18,19 @@
 
 /* --- Operations on helper threads ------------------------------------------------------------ */
 
-/* A path_io_fn has one string argument, so a value travels as a further component of the path. The
- * operations that write can be repeated, or finish late, without harm. */
+/* A path_io_fn has one string argument, so the ID of an entry is followed by a space and a value
+ * without slashes. All requests are then in one directory, and so cannot take all helpers if it
+ * hangs. The operations that write can be repeated, or finish late, without harm. */
+static char *split_request(const char *request, char ret_path[PATH_MAX])
+{
+	char *value;
+
+	(void)snprintf(ret_path, PATH_MAX, "%s", request);
+	value = strrchr(ret_path, '/') + HOME_ID_SIZE;
+	*value = '\0';
+	return value + 1;
+}
+
 static const char *split_off_last(char *path)
 {
 	char *slash = strrchr(path, '/');
@@ -45,66 +56,59 @@ static int read_first_line(const char *path, int option, struct buf *b)
 	return 0;
 }
 
-/* request is ENTRY/REMOVAL. */
-static int read_rank(const char *request, int is_fallback, struct buf *b)
+/* The value is the time of the user's removal. */
+static int read_rank(const char *request, int option, struct buf *b)
 {
 	char entry[PATH_MAX];
-	int64_t removal_ms;
+	const int64_t removal_ms = strtoll(split_request(request, entry), NULL, 10);
 	int64_t rank = 0;
 	int error = 0;
 
-	(void)snprintf(entry, sizeof entry, "%s", request);
-	removal_ms = strtoll(split_off_last(entry), NULL, 10);
+	(void)option;
 	if (!home_entry_predates(entry, removal_ms))
-		error = home_entry_rank(entry, is_fallback != 0, &rank);
+		error = home_entry_rank(entry, &rank);
 	buf_printf(b, "%" PRId64, rank);
 	return error;
 }
 
-/* request is DIRECTORY/NAME. A missing fact is empty. */
-static int read_fact(const char *request, int option, struct buf *b)
+/* The value is the fact's name, a space and its value. */
+static int create_fact(const char *request, int option, struct buf *b)
 {
-	char directory[PATH_MAX];
+	char entry[PATH_MAX];
+	char *value = split_request(request, entry);
+	const char *name = strsep(&value, " ");
+
+	(void)option;
+	(void)b;
+	return home_fact_create(entry, name, value);
+}
+
+/* A missing claim is empty. */
+static int read_claim(const char *request, int option, struct buf *b)
+{
 	char value[HOME_FACT_SIZE];
-	const char *name;
+	char claims[PATH_MAX];
+	const char *id;
 	int error;
 
 	(void)option;
-	(void)snprintf(directory, sizeof directory, "%s", request);
-	name = split_off_last(directory);
-	error = home_fact_read(directory, name, value);
+	(void)split_request(request, claims);
+	id = split_off_last(claims);
+	error = home_fact_read(claims, id, value);
 	buf_printf(b, "%s", value);
 	return error == ENOENT ? 0 : error;
 }
 
-/* request is ENTRY/NAME/VALUE. */
-static int create_fact(const char *request, int option, struct buf *b)
-{
-	char entry[PATH_MAX];
-	const char *value;
-	const char *name;
-
-	(void)option;
-	(void)b;
-	(void)snprintf(entry, sizeof entry, "%s", request);
-	value = split_off_last(entry);
-	name = split_off_last(entry);
-	return home_fact_create(entry, name, value);
-}
-
-/* request is HOMES/HOME_CLAIMS_DIRECTORY/ID/VALUE, with an empty value to delete the claim. */
+/* An empty value deletes the claim. */
 static int write_claim(const char *request, int option, struct buf *b)
 {
 	char claims[PATH_MAX];
+	const char *value = split_request(request, claims);
+	const char *id = split_off_last(claims);
 	char root[PATH_MAX];
-	const char *value;
-	const char *id;
 
 	(void)option;
 	(void)b;
-	(void)snprintf(claims, sizeof claims, "%s", request);
-	value = split_off_last(claims);
-	id = split_off_last(claims);
 	(void)snprintf(root, sizeof root, "%s", claims);
 	(void)split_off_last(root);
 	(void)mkdir(root, S_IRWXU);
@@ -112,13 +116,11 @@ static int write_claim(const char *request, int option, struct buf *b)
 	return home_fact_replace(claims, id, value[0] == '\0' ? NULL : value);
 }
 
-/* An operation on the path DIRECTORY/ID/SUFFIX in upstream_home_dir. directory and suffix are
- * empty, or begin with a slash. */
+/* An operation on DIRECTORY/ID in upstream_home_dir. directory is empty, or begins with a slash. */
 struct operation {
 	path_io_fn *fn;
-	int option;
 	const char *directory;
-	const char *suffix;
+	const char *value;
 };
 
 static int run_for_principal(struct homes *homes, const struct upstream *up, const char *principal,
@@ -133,12 +135,14 @@ static int run_for_principal(struct homes *homes, const struct upstream *up, con
 	ret[0] = '\0';
 	if (error != 0)
 		return error;
+	if (strchr(operation.value, '/') != NULL)
+		return EINVAL;
 	if (!homes_compute_id(homes, up, HOME_KIND_PRINCIPAL, text_view(principal), id))
 		return ENOMEM;
-	if (snprintf(request, sizeof request, "%s%s/%s%s", root, operation.directory, id,
-	             operation.suffix) >= PATH_MAX)
+	if (snprintf(request, sizeof request, "%s%s/%s %s", root, operation.directory, id,
+	             operation.value) >= PATH_MAX)
 		return ENAMETOOLONG;
-	error = path_io_run(operation.fn, request, operation.option, &result);
+	error = path_io_run(operation.fn, request, 0, &result);
 	if (error == 0 && result.len > 0)
 		(void)snprintf(ret, HOME_FACT_SIZE, "%.*s", (int)result.len, (char *)result.base);
 	return error;
@@ -238,25 +242,24 @@ void homes_list_removals(const struct homes *homes, struct buf *b)
 static void add_name(struct homes *homes, const struct upstream *up, const char *principal,
                      const char *fact, const char *name)
 {
-	char suffix[HOME_FACT_SIZE];
+	char value[HOME_FACT_SIZE];
 	char ignored[HOME_FACT_SIZE];
 
-	(void)snprintf(suffix, sizeof suffix, "/%s/%s", fact, name);
-	if (strchr(name, '/') == NULL)
-		(void)run_for_principal(homes, up, principal,
-		                        (struct operation){create_fact, 0, "", suffix}, ignored);
+	(void)snprintf(value, sizeof value, "%s %s", fact, name);
+	(void)run_for_principal(homes, up, principal, (struct operation){create_fact, "", value},
+	                        ignored);
 }
 
 int homes_find_rank(struct homes *homes, const struct upstream *up, const char *principal,
-                    bool is_fallback, int64_t *ret)
+                    int64_t *ret)
 {
 	char value[HOME_FACT_SIZE];
-	char suffix[32];
+	char removal[32];
 	int error;
 
-	(void)snprintf(suffix, sizeof suffix, "/%" PRId64, homes_find_removal(homes, principal));
-	error = run_for_principal(homes, up, principal,
-	                          (struct operation){read_rank, is_fallback, "", suffix}, value);
+	(void)snprintf(removal, sizeof removal, "%" PRId64, homes_find_removal(homes, principal));
+	error = run_for_principal(homes, up, principal, (struct operation){read_rank, "", removal},
+	                          value);
 	*ret = strtoll(value, NULL, 10);
 	if (*ret < 0) {
 		add_name(homes, up, principal, HOME_FACT_SERVER, up->config->name);
@@ -269,9 +272,9 @@ int homes_read_claim(struct homes *homes, const struct upstream *up, const char 
                      struct home_claim *ret)
 {
 	char value[HOME_FACT_SIZE];
-	const int error = run_for_principal(
-	    homes, up, principal, (struct operation){read_fact, 0, "/" HOME_CLAIMS_DIRECTORY, ""},
-	    value);
+	const int error =
+	    run_for_principal(homes, up, principal,
+	                      (struct operation){read_claim, "/" HOME_CLAIMS_DIRECTORY, ""}, value);
 
 	*ret = home_claim_decode(value, homes_find_removal(homes, principal));
 	return error;
@@ -280,15 +283,13 @@ int homes_read_claim(struct homes *homes, const struct upstream *up, const char 
 int homes_write_claim(struct homes *homes, const struct upstream *up, const char *principal,
                       const struct home_claim *claim)
 {
-	char suffix[HOME_FACT_SIZE] = "/";
+	char value[HOME_FACT_SIZE] = "";
 	char ignored[HOME_FACT_SIZE];
 
-	if (strchr(claim->node, '/') != NULL)
-		return EINVAL;
 	if (claim->rank != 0)
-		(void)snprintf(suffix, sizeof suffix, "/%" PRId64 " %" PRId64 " %s",
+		(void)snprintf(value, sizeof value, "%" PRId64 " %" PRId64 " %s",
 		               homes_find_removal(homes, principal), claim->rank, claim->node);
-	return run_for_principal(
-	    homes, up, principal,
-	    (struct operation){write_claim, 0, "/" HOME_CLAIMS_DIRECTORY, suffix}, ignored);
+	return run_for_principal(homes, up, principal,
+	                         (struct operation){write_claim, "/" HOME_CLAIMS_DIRECTORY, value},
+	                         ignored);
 }

@@ -54,7 +54,7 @@ void homes_list_removals(const struct homes *homes, struct buf *b);
 /* Store the home_entry_rank() of the principal's entry in *ret, or 0 if the entry is from before a
  * removal. Returns 0 or an errno value. */
 CHECKED int homes_find_rank(struct homes *homes, const struct upstream *up, const char *principal,
-                            bool is_fallback, int64_t *ret);
+                            int64_t *ret);
 
 /* Read the claim that this node has stored for the principal and upstream, which is zero if there
  * is none. Returns 0 or an errno value. */

@@ -132,7 +132,7 @@ static int record_facts(const char *entry, const struct sandbox_policy *policy)
 	int error = 0;
 
 	if (home_fact_read(entry, HOME_FACT_REMOVAL, value) != 0) {
-		error = home_entry_rank(entry, false, &rank);
+		error = home_entry_rank(entry, &rank);
 		if (error == 0)
 			error = home_fact_create(entry, HOME_FACT_REMOVAL,
 			                         launcher_format("%" PRIu64, policy->removal_ms));
@@ -388,7 +388,7 @@ static bool may_have_users_files(const char *entry)
 
 	if (is_discarded(entry) || !home_entry_has_user(entry))
 		return false;
-	return home_entry_rank(entry, false, &rank) != 0 || rank != 0;
+	return home_entry_rank(entry, &rank) != 0 || rank != 0;
 }
 
 /* The marker is restored after a failure, so that the next sweep resumes the deletion. */

@@ -1,8 +1,8 @@
 #include "upstream/sandbox/home_entry.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fts.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,10 +16,14 @@
 #include "upstream/sandbox/deletion.h"
 #include "upstream/sandbox/package_home.h"
 
-enum { VISITS_MAX = 10000 }; /* files and directories in one search */
+/* The node waits for the search for files, and the server shapes the tree. A home that exceeds
+ * these limits is therefore taken to have files. */
+enum {
+	DEPTH_MAX = 16,
+	VISITS_MAX = 2000,
+	VISITS_FOR_LATEST_MAX = 10000, /* that search is not repeated once it has found a file */
+};
 
-/* Added to a rank, it exceeds any Unix time in milliseconds. */
-#define FALLBACK_RANK ((int64_t)1 << 50)
 /* How the SANDBOX_OWNER_ID of an upstream begins. */
 #define UPSTREAM_OWNER_PREFIX "00"
 
@@ -147,94 +151,157 @@ void home_entry_set_over_quota(const char *entry, bool is_over_quota)
 
 /* --- Finding a user's files ------------------------------------------------------------------ */
 
-static bool is_cache(const FTSENT *file, size_t home_len)
+/* Unlike fts(3), this reads no more of a large directory than it visits, and cannot be led out of
+ * the home by a server that replaces a directory with a link. */
+struct walk {
+	bool wants_latest;
+	int64_t time_ms; /* see find_files() */
+	int depth;
+	DIR *streams[DEPTH_MAX];
+	size_t prefix_lengths[DEPTH_MAX];
+	char path[DEPTH_MAX * (NAME_MAX + 1) + 1]; /* of the current file, relative to the home */
+};
+
+static bool is_cache(const char *path)
 {
-	for (size_t i = 0; i < CACHES && file->fts_level > 0; i++) {
-		if (strcmp(file->fts_path + home_len + 1, caches[i]) == 0)
+	for (size_t i = 0; i < CACHES; i++) {
+		if (strcmp(path, caches[i]) == 0)
 			return true;
 	}
 	return false;
 }
 
-/* A directory that cannot be searched may hold anything. */
-static bool is_users_file(const FTSENT *file)
+/* The server can set the modification time to anything, but not the time of the last change. */
+static void note_file(struct walk *walk, const struct stat *st)
 {
-	if (file->fts_info == FTS_D || file->fts_info == FTS_DP || file->fts_info == FTS_DEFAULT)
-		return false;
-	if (file->fts_info == FTS_DNR || file->fts_info == FTS_NS || file->fts_info == FTS_ERR)
-		return file->fts_errno != ENOENT;
-	return !package_home_is_from_package(file);
+	struct timespec time = st->st_ctim;
+
+	if (walk->wants_latest && st->st_mtime <= st->st_ctime)
+		time = st->st_mtim;
+	walk->time_ms = MAX(walk->time_ms, time.tv_sec > 0 ? to_ms(time) : 1);
 }
 
-/* The home stands in for a file that cannot be examined. The result is positive. */
-static int64_t find_time_ms(const char *path, const char *home, bool wants_written)
+/* Returns false if the directory exists but cannot be searched. */
+static bool enter_directory(struct walk *walk, int parent_fd, const char *name)
 {
-	struct stat st = {0};
-	int64_t time_ms;
+	int fd;
 
-	if (lstat(path, &st) != 0)
-		(void)lstat(home, &st);
-	time_ms = to_ms(wants_written ? st.st_mtim : st.st_ctim);
-	return MAX(1, time_ms);
+	if (walk->depth == DEPTH_MAX)
+		return false;
+	fd = openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	if (fd < 0)
+		return errno == ENOENT;
+	walk->streams[walk->depth] = fdopendir(fd);
+	if (walk->streams[walk->depth] == NULL) {
+		(void)close(fd);
+		return false;
+	}
+	walk->prefix_lengths[walk->depth++] = strlen(walk->path);
+	return true;
+}
+
+/* Return whether the file is the user's, or may be or hold one. */
+static bool visit(struct walk *walk, int parent_fd, const char *name, struct stat *st)
+{
+	if (fstatat(parent_fd, name, st, AT_SYMLINK_NOFOLLOW) != 0)
+		return errno != ENOENT;
+	if (S_ISDIR(st->st_mode))
+		return !enter_directory(walk, parent_fd, name);
+	return (S_ISREG(st->st_mode) || S_ISLNK(st->st_mode)) &&
+	       !package_home_is_from_package(parent_fd, name, st);
+}
+
+/* Visit the next file of the current directory, or leave that. Returns 0 or an errno value. */
+static int step(struct walk *walk, const struct stat *home)
+{
+	const size_t len = walk->prefix_lengths[walk->depth - 1];
+	DIR *stream = walk->streams[walk->depth - 1];
+	const struct dirent *item;
+	struct stat st = *home;
+
+	do {
+		errno = 0;
+		item = readdir(stream);
+	} while (item != NULL &&
+	         (strcmp(item->d_name, ".") == 0 || strcmp(item->d_name, "..") == 0));
+	if (item == NULL) {
+		const int error = errno;
+
+		(void)closedir(walk->streams[--walk->depth]);
+		return error;
+	}
+	(void)snprintf(walk->path + len, sizeof walk->path - len, "%s%s", len == 0 ? "" : "/",
+	               item->d_name);
+	if (!is_cache(walk->path) && visit(walk, dirfd(stream), item->d_name, &st))
+		note_file(walk, &st);
+	return 0;
 }
 
 /* Store in *ret_ms when any one of the user's files was changed, or with wants_latest when the
  * last one was written. It is 0 if there are none. Returns 0 or an errno value. */
 static int find_files(const char *entry, bool wants_latest, int64_t *ret_ms)
 {
-	char home[PATH_MAX];
-	char *roots[] = {join(entry, "home", home), NULL};
-	FTS *walk = fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+	int visits_left = wants_latest ? VISITS_FOR_LATEST_MAX : VISITS_MAX;
+	struct walk walk = {.wants_latest = wants_latest};
+	char path[PATH_MAX];
+	struct stat home;
 	int error = 0;
 
 	*ret_ms = 0;
-	if (walk == NULL)
-		return errno;
-	for (int visits = 1; visits <= VISITS_MAX && (wants_latest || *ret_ms == 0); visits++) {
-		FTSENT *file = fts_read(walk);
-		int64_t time_ms;
-
-		if (file == NULL) {
-			error = errno;
+	if (lstat(join(entry, "home", path), &home) != 0)
+		return errno == ENOENT ? 0 : errno;
+	if (!enter_directory(&walk, AT_FDCWD, path))
+		note_file(&walk, &home);
+	while (walk.depth > 0 && error == 0 && (wants_latest || walk.time_ms == 0)) {
+		if (visits_left-- == 0) {
+			note_file(&walk, &home);
 			break;
 		}
-		if (is_cache(file, strlen(home))) {
-			(void)fts_set(walk, file, FTS_SKIP);
-			continue;
-		}
-		if (!is_users_file(file) && visits < VISITS_MAX)
-			continue;
-		time_ms = find_time_ms(file->fts_path, home, wants_latest);
-		*ret_ms = MAX(*ret_ms, time_ms);
+		error = step(&walk, &home);
 	}
-	(void)fts_close(walk);
+	while (walk.depth > 0)
+		(void)closedir(walk.streams[--walk.depth]);
+	*ret_ms = walk.time_ms;
 	return error;
 }
 
-static int store_rank(const char *entry, bool is_fallback)
+/* Return the rank of the original, as this node was last told, or 0. */
+static int64_t read_claimed_rank(const char *entry)
+{
+	char value[HOME_FACT_SIZE];
+	char claims[PATH_MAX];
+
+	(void)home_fact_read(join(entry, "../" HOME_CLAIMS_DIRECTORY, claims), basename(entry),
+	                     value);
+	return home_claim_decode(value, 0).rank;
+}
+
+static int store_rank(const char *entry)
 {
 	char value[HOME_FACT_SIZE];
 	const bool is_unplaced = home_fact_read(entry, HOME_FACT_REMOVAL, value) == ENOENT;
+	int64_t claimed_rank;
 	int64_t rank;
 	const int error = find_files(entry, is_unplaced, &rank);
 
 	if (error != 0 || rank == 0)
 		return error;
+	claimed_rank = read_claimed_rank(entry);
 	if (is_unplaced)
 		rank = -rank;
-	else if (is_fallback)
-		rank += FALLBACK_RANK;
+	else if (rank <= claimed_rank)
+		rank = claimed_rank + 1;
 	(void)snprintf(value, sizeof value, "%" PRId64, rank);
 	return home_fact_create(entry, HOME_FACT_RANK, value);
 }
 
-int home_entry_rank(const char *entry, bool is_fallback, int64_t *ret)
+int home_entry_rank(const char *entry, int64_t *ret)
 {
 	char value[HOME_FACT_SIZE];
 	int error = home_fact_read(entry, HOME_FACT_RANK, value);
 
 	if (error == ENOENT) {
-		error = store_rank(entry, is_fallback);
+		error = store_rank(entry);
 		(void)home_fact_read(entry, HOME_FACT_RANK, value);
 	}
 	*ret = strtoll(value, NULL, 10);

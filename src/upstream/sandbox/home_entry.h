@@ -83,9 +83,9 @@ void home_entry_set_over_quota(const char *entry, bool is_over_quota);
  * Of the entries of one user and upstream on different nodes, the one with the lowest rank is the
  * original. A rank is stored when files are first seen, and never changes. Entries without a
  * HOME_FACT_REMOVAL come first, the most recently written leading. The others follow in the order
- * in which they got files, and last come those for which is_fallback was true then, so that a wrong
+ * in which they got files, but always after the original that this node knows of, so that a wrong
  * clock cannot promote one. Returns 0 or an errno value. */
-int home_entry_rank(const char *entry, bool is_fallback, int64_t *ret);
+int home_entry_rank(const char *entry, int64_t *ret);
 
 /* Delete the contents of "tmp" and of the caches in "home", as far as possible. */
 void home_entry_clear_caches(const char *entry);

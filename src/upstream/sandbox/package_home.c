@@ -26,20 +26,20 @@ static FTS *open_tree(const char *path)
 }
 
 /* ret is "" if path is not a link. */
-static void read_link(const char *path, char ret[PATH_MAX])
+static void read_link(int directory_fd, const char *path, char ret[PATH_MAX])
 {
-	const ssize_t len = readlink(path, ret, PATH_MAX - 1);
+	const ssize_t len = readlinkat(directory_fd, path, ret, PATH_MAX - 1);
 
 	ret[len < 0 ? 0 : len] = '\0';
 }
 
-bool package_home_is_from_package(const FTSENT *entry)
+bool package_home_is_from_package(int directory_fd, const char *path, const struct stat *st)
 {
 	char target[PATH_MAX];
 
-	if (entry->fts_info == FTS_F)
-		return entry->fts_statp->st_mtime == COPY_MTIME_S;
-	read_link(entry->fts_path, target);
+	if (S_ISREG(st->st_mode))
+		return st->st_mtime == COPY_MTIME_S;
+	read_link(directory_fd, path, target);
 	return strstr(target, "/" SANDBOX_PACKAGES "/") != NULL;
 }
 
@@ -48,7 +48,8 @@ static bool should_remove(const FTSENT *entry)
 {
 	if (entry->fts_info == FTS_DP)
 		return entry->fts_number != 0;
-	return package_home_is_from_package(entry);
+	return entry->fts_info != FTS_NS &&
+	       package_home_is_from_package(AT_FDCWD, entry->fts_path, entry->fts_statp);
 }
 
 /* Installers take an existing directory for a finished download, so emptied ones go too. */
@@ -144,7 +145,7 @@ void package_home_update(const char *home, const char *package)
 
 	if (package != NULL && !has_files(source))
 		source = "";
-	read_link(link, shown);
+	read_link(AT_FDCWD, link, shown);
 	if (strcmp(shown, source) == 0)
 		return;
 	/* Several sessions of one user can start at once. */
@@ -152,7 +153,7 @@ void package_home_update(const char *home, const char *package)
 	if (lock < 0)
 		return;
 	(void)flock(lock, LOCK_EX);
-	read_link(link, shown);
+	read_link(AT_FDCWD, link, shown);
 	if (strcmp(shown, source) != 0) {
 		remove_package_files(home);
 		if (source[0] != '\0') {

@@ -9,15 +9,15 @@
 #ifndef UPSTREAM_SANDBOX_PACKAGE_HOME_H
 #define UPSTREAM_SANDBOX_PACKAGE_HOME_H
 
-#include <fts.h>
 #include <stdbool.h>
+#include <sys/stat.h>
 
 /* A link in the home to the tree that it shows. It is created last. */
 #define PACKAGE_HOME_LINK ".erlmcp-package"
 
-/* Return whether a file or link that fts(3) has found with FTS_NOCHDIR is from a package, and has
- * not been changed. */
-bool package_home_is_from_package(const FTSENT *entry);
+/* Return whether a file or link is from a package, and has not been changed. path is relative to
+ * the directory, and st is from lstat(2). */
+bool package_home_is_from_package(int directory_fd, const char *path, const struct stat *st);
 
 /* Make the directory home show the SANDBOX_PACKAGE_HOME of the directory package, and remove what
  * it has from any other installation. package is NULL if the command has none. Failures leave files

@@ -11,6 +11,9 @@ test('credential_rotation', executable('test_credential_rotation', 'config/test_
   dependencies: [upstream_dep, cmocka_dep], include_directories: [src_inc, test_inc],
   link_args: '-Wl,--wrap=provider_result_refuse'),
   suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
+test('home_entry', executable('test_home_entry', 'sandbox/test_home_entry.c',
+  dependencies: [sandbox_dep, cmocka_dep], include_directories: [src_inc, test_inc]),
+  suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 test('deletion', executable('test_deletion', 'sandbox/test_deletion.c', dependencies: [sandbox_dep, cmocka_dep],
   include_directories: [src_inc, test_inc], link_args: '-Wl,--wrap=unlinkat'),
   suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

@@ -101,7 +101,7 @@ static void add_status(json_t *home, const char *directory, const char *entry)
 	original = home_claim_decode(value, 0);
 	if (!home_entry_has_user(entry))
 		status = "no user";
-	else if (home_entry_rank(entry, false, &rank) == 0 && rank == 0)
+	else if (home_entry_rank(entry, &rank) == 0 && rank == 0)
 		status = "only caches";
 	else if (original.rank == 0)
 		status = "has files";
