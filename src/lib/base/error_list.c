@@ -30,6 +30,11 @@ static struct error *next_slot(struct error_list *list, enum status code)
 	return &list->items[list->n++];
 }
 
+void error_scope_open(const struct error_scope *scope)
+{
+	scope->list->scope = scope;
+}
+
 static void prepend_scopes(struct error *error, const struct error_scope *scope)
 {
 	if (error->path == NULL)

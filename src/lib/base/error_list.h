@@ -37,7 +37,10 @@ void error_list_clear(struct error_list *list);
 /* The type of a local list that is cleared when it goes out of scope. Initialize it with {0}. */
 #define AUTO_ERROR_LIST __attribute__((cleanup(error_list_clear))) struct error_list
 
-/* The cleanup function of the two macros below. */
+/* For the two macros below. Opening is not inline, because GCC does not see that the cleanup
+ * function withdraws the pointer, and warns that it dangles. */
+void error_scope_open(const struct error_scope *scope);
+
 static inline void error_scope_close(const struct error_scope *scope)
 {
 	scope->list->scope = scope->parent;
@@ -46,7 +49,7 @@ static inline void error_scope_close(const struct error_scope *scope)
 #define ERROR_SCOPE_NAMED(name, errors, key, index)                                  \
 	__attribute__((cleanup(error_scope_close)))                                  \
 	const struct error_scope name = {(errors), (errors)->scope, (key), (index)}; \
-	(errors)->scope = &name
+	error_scope_open(&name)
 #define ERROR_SCOPE_JOIN(prefix, line) prefix##line
 #define ERROR_SCOPE_NAME(line)         ERROR_SCOPE_JOIN(error_scope_, line)
 
