@@ -41,7 +41,7 @@ allowed='./cmd/admin/timeline/clock.c
 ./upstream/config/secret_text.c
 ./upstream/reload.c
 ./upstream/sandbox/installation.c
-./upstream/sandbox/launcher.c
+./upstream/sandbox/launcher_strings.c
 ./upstream/sandbox/sockets.c'
 if grep -rlE '\b(malloc|calloc|realloc|reallocarray|strn?dup|v?asprintf)\([^)]' . |
 	grep -v '^./replication/' | grep -vxF "$allowed"; then
