@@ -139,7 +139,12 @@ def test_named_secrets():
         for invalid in ("", "a\nb", "a\0b", "x" * 4090, "x" * 9000):
             assert alice.save(**{"secret.pin": invalid}) == 400
         assert alice.call("tracker_env") == 'second "${user:name}\\'
-        assert "rejected [redacted]" in bob.call("tracker_env")
+        assert "exited with status 1" in bob.call("tracker_env")
+        wait_until(
+            lambda: "rejected [redacted]" in lab.nodes[0].admin("logs", "tracker", code=None).text,
+            WAIT_TIMEOUT_S,
+            "operators see the redacted cause",
+        )
         assert "second" not in alice.browser.open("/account").body
 
 
