@@ -216,6 +216,8 @@ enum status config_from_sys_config(const struct config_input *in, struct config 
 
 /* --- Environment ----------------------------------------------------------------------------- */
 
+/* A diagnostic has no file here, and the variable's name as its key. */
+
 const char *config_getenv(const struct config_input *in, const char *name)
 {
 	const size_t len = strlen(name);
@@ -239,7 +241,9 @@ void config_report_unknown_variable(struct config *c, const char *entry)
 	if (!config_is_unknown_variable(name, equals + 1))
 		return;
 	suggestion = config_nearest_env(name);
+	c->place.key = c->place.file == NULL ? name : NULL;
 	config_report(c, DIAGNOSTIC_ERROR, "unknown environment variable %s", name);
+	c->place.key = NULL;
 	if (suggestion != NULL)
 		config_report_fix(c, "did you mean %s?", suggestion);
 	else
@@ -257,7 +261,9 @@ static void apply_variable(const struct config_input *in, struct config *c, size
 	if (value == NULL || value[0] == '\0')
 		return;
 	config_snprintf(location, sizeof location, "environment %s", name);
+	c->place = (struct config_place){.key = name};
 	config_set(c, k, SOURCE_ENVIRONMENT, location, value);
+	c->place = (struct config_place){0};
 }
 
 void config_from_environment(const struct config_input *in, struct config *c)

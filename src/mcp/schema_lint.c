@@ -322,7 +322,50 @@ static bool lint_schema(json_t *schema, unsigned depth, json_t *warnings, char *
 	return true;
 }
 
+static bool is_valid_pattern(json_t *pattern, char *reason)
+{
+	json_auto_t *document = json_pack("{s:O}", "pattern", pattern);
+	struct schema *compiled = NULL;
+	const enum status st = schema_new_strict(document, &compiled, reason);
+
+	schema_free(compiled);
+	return st == ST_OK;
+}
+
+static bool lint_patterns(json_t *schema, unsigned depth, char *reason)
+{
+	const char *keyword;
+	json_t *operand;
+	bool ok = true;
+
+	json_object_foreach (depth < SCHEMA_DEPTH_MAX ? schema : NULL, keyword, operand) {
+		const struct schema_rule *rule = schema_rule_find(keyword);
+		const char *name;
+		json_t *child;
+		size_t i;
+
+		if (strcmp(keyword, "pattern") == 0 && json_is_string(operand))
+			ok = ok && is_valid_pattern(operand, reason);
+		if (rule == NULL || rule->subschemas == SUBSCHEMA_NONE)
+			continue;
+		if (rule->subschemas == SUBSCHEMA_SINGLE) {
+			ok = ok && lint_patterns(operand, depth + 1, reason);
+			continue;
+		}
+		json_array_foreach (operand, i, child)
+			ok = ok && lint_patterns(child, depth + 1, reason);
+		json_object_foreach (operand, name, child)
+			ok = ok && lint_patterns(child, depth + 1, reason);
+	}
+	return ok;
+}
+
 /* NOLINTEND(misc-no-recursion) */
+
+bool schema_lint_patterns(json_t *document, char reason[SCHEMA_REASON_MAX])
+{
+	return lint_patterns(document, 0, reason);
+}
 
 /* Return whether a schema says no more than that the arguments are an object. */
 static bool is_empty_schema(json_t *schema)

@@ -12,4 +12,8 @@
  * a string to that array for each constraint that probably allows more than was intended. */
 bool schema_lint(json_t *document, json_t *warnings, char reason[SCHEMA_REASON_MAX]);
 
+/* Return whether every "pattern" compiles in a document that may have other mistakes. Otherwise
+ * write the first problem to reason. */
+bool schema_lint_patterns(json_t *document, char reason[SCHEMA_REASON_MAX]);
+
 #endif

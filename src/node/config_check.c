@@ -63,7 +63,7 @@ static void add_diagnostic(json_t *list, const struct config_diagnostic *d)
 	const char *key = json_string_value(json_array_get(d->error.path, 0));
 	struct error error = d->error;
 
-	if (key != NULL)
+	if (key != NULL && d->file != NULL && error.line == 0)
 		error.line = find_sys_config_line(d->file, key);
 	config_problems_add_error(
 	    &p, d->severity == DIAGNOSTIC_ERROR ? PROBLEM_ERROR : PROBLEM_WARNING, &error);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "config/config.h"
+#include "gateway/access/joined_names.h"
 #include "gateway/access/rules.h"
 #include "gateway/access/trimmed_rules.h"
 #include "gateway/revision/checks.h"
@@ -120,6 +121,18 @@ static void warn_about_spaces(json_t *list, const char *label, json_t *rules)
 	}
 }
 
+/* The revision stays in force, but `apply` refuses its rules. */
+static void warn_about_commas(json_t *list, const char *label, json_t *rules)
+{
+	const struct config_problems problems = {
+	    .list = list, .setting = "mcp_rules_file", .file = label};
+	AUTO_ERROR_LIST errors = {0};
+
+	joined_names_find(rules, &errors);
+	for (size_t i = 0; i < errors.n; i++)
+		config_problems_add_error(&problems, PROBLEM_WARNING, &errors.items[i]);
+}
+
 static void report_too_old(json_t *list, const char *message)
 {
 	const struct config_problems problems = {.list = list,
@@ -161,6 +174,7 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 		if (servers_differ || !json_equal(parts[REVISION_RULES], files[REVISION_RULES]))
 			check_rules(list, config, text, parts, false);
 		warn_about_spaces(list, text, parts[REVISION_RULES]);
+		warn_about_commas(list, text, parts[REVISION_RULES]);
 	}
 	if (cause == NULL) {
 		json_t *servers = (number > 0 ? parts : files)[REVISION_SERVERS];

@@ -6,6 +6,8 @@
 
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
+#include "lib/os/path_io.h"
+#include "lib/os/text_file.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/config/arguments.h"
 #include "upstream/config/config.h"
@@ -117,8 +119,17 @@ static void check_process(const struct upstream_set *set, const struct upstream_
 	check_package_version(set, config);
 }
 
+static bool has_other_encoding(const char *path)
+{
+	AUTO_BUF text = buf_with_limit(CREDENTIALS_TOKEN_MAX);
+	const char *cause;
+
+	return text_file_read(path, &text, &cause) == ST_INVALID;
+}
+
 static void check_credential_files(struct credentials *credentials, struct error_list *errors)
 {
+	const uint64_t timeouts = path_io_history()->timeouts;
 	char message[UPSTREAM_REASON_MAX];
 	const char *problem = NULL;
 
@@ -126,7 +137,11 @@ static void check_credential_files(struct credentials *credentials, struct error
 		problem = credentials_check_token_file(credentials, 1);
 	if (problem != NULL) {
 		(void)snprintf(message, sizeof message, "\"tokenFile\": %.512s", problem);
-		upstream_config_add_missing(errors, "tokenFile", message);
+		if (path_io_history()->timeouts == timeouts &&
+		    has_other_encoding(credentials_config(credentials)->token_file))
+			error_add(errors, "tokenFile", "%s", message);
+		else
+			upstream_config_add_missing(errors, "tokenFile", message);
 	}
 	if (error_list_concerns(errors, "clientCertFile") ||
 	    error_list_concerns(errors, "clientKeyFile"))

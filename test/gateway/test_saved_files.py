@@ -63,6 +63,18 @@ def test_spaces_around_names(lab):
     assert [may_call(node, user) for user in ("ann", "bob", "cy")] == [True, False, True]
 
 
+def test_names_joined_by_commas(lab):
+    """they are refused, and an escaped comma is part of a name"""
+    node = lab.nodes[0]
+    before = history(node)
+    refused = node.admin("apply", "--rules", lab.save(allow("*", "!eve, !mal")), code=REJECTED)
+    assert '"!eve, !mal" in "users" is a single name' in refused.output
+    assert history(node) == before
+    create_keys(node, "CN=eve,O=x", "di")
+    node.admin("apply", "--force", "--rules", lab.save(allow("*", "!CN=eve\\,O=x")))
+    assert [may_call(node, user) for user in ("CN=eve,O=x", "di")] == [False, True]
+
+
 def test_rules_of_a_company(lab):
     """5,000 people in ten groups each are valid, can be applied, and can be rolled back to"""
     node = lab.nodes[0]
@@ -101,15 +113,18 @@ def test_upgrade_with_spaces_and_large_rules():
         current = new.release
         new.release = old.release = previous_release()
         lab.serve("notes")
-        create_keys(new, "bob")
-        new.admin("apply", "--rules", lab.save(allow("*", "!bob ")))
+        create_keys(new, "ann", "bob")
+        new.admin("apply", "--rules", lab.save(allow("*", "!bob ", "!eve, !mal")))
         assert may_call(new, "bob")
         new.release = current
-        assert '"!bob "' in output_of(new, "erlmcp", "validate", "--online")
+        report = output_of(new, "erlmcp", "validate", "--online")
+        assert '"!bob "' in report
+        assert '"!eve, !mal"' in report
         new.restart()
         lab.wait_serving()
         lab.wait_listed("notes")
         assert not may_call(new, "bob")
+        assert may_call(new, "ann")
         refused = new.admin("apply", "--rules", lab.save(SPACED), code=REJECTED)
         assert "state version 4" in refused.output
         rules = company(3000)

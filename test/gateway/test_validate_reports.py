@@ -56,6 +56,28 @@ ENTRIES = {
         "must be a string",
         oauth(params={"version": "1.5"}),
     ),
+    "unknown_transport": ({"url": URL, "type": "ssse"}, 'write "http" or "sse"', {"type": "sse"}),
+    "unknown_type": ({"command": "x", "type": "websocket"}, 'write "stdio"', {"type": "local"}),
+    "lowercase_bearer": (
+        {"url": URL, "headers": {"Authorization": "bearer $UNSET_TOKEN"}},
+        "not set on this node: UNSET_TOKEN",
+        {"headers": {"Authorization": "bearer $HOME"}},
+    ),
+    "spaces_in_header": (
+        {"url": URL, "headers": {"X Api Key": "hush-hush"}},
+        "without spaces",
+        {"headers": {"X-Api-Key": "hush-hush"}},
+    ),
+    "spaces_in_filter": (
+        {"url": URL, "tools": ["! del*"]},
+        "write the name without them",
+        {"tools": ["!del*"]},
+    ),
+    "list_in_filter": (
+        {"url": URL, "disabledTools": ["a, b"]},
+        "a string of its own",
+        {"disabledTools": ["a", "b"]},
+    ),
     "parameter_name": (oauth(params={"a/b": "c"}), "not a valid parameter name", oauth()),
     "ignored_option": (
         oauth(authMethod="post"),
@@ -279,6 +301,7 @@ MARKED_FILES = {
 }""",
     "rules": """{"rule": [], // invalid
  "groups": {"a": ["ann",
+                  "cy, di", // invalid
                   1], // invalid
             "b": "bob"}, // invalid
  "rules": [
@@ -288,6 +311,14 @@ MARKED_FILES = {
                  "[", // invalid
                  ""], // invalid
    "operator": "yes"}, // invalid
+  {"users": ["*",
+             "!eve, !mal"], // invalid
+   "groups": ["CN=dev,OU=people"],
+   "upstreams": ["a,b"], // invalid
+   "resources": ["geo:1,2",
+                 "!a:b, !a:c"]}, // invalid
+  {"users": ["Doe\\\\, Jo", "[a,b]"], "upstreams": ["*"], "tools": ["t"],
+   "arguments": {"properties": {"a": {"format": "uri"}, "b": {"pattern": "(["}}}}, // invalid invalid
   {"upstreams": ["*"]} // invalid
 ]}""",
     "tools": """{"tool": {}, // invalid
@@ -318,6 +349,33 @@ def errors_of_file(lab, kind, text):
         for problem in json.loads(done.stdout)["problems"]
         if problem["severity"] == "error"
     )
+
+
+def test_mistakes_in_other_files():
+    """each malformed line of an envFile and another encoding are invalid; a missing file is not"""
+    with SignInCluster(provider=False) as lab:
+        pathlib.Path(lab.directory, "lines").write_text("a: 1\nB=1\nc\n[d]\nE='1\n")
+        pathlib.Path(lab.directory, "latin1").write_bytes(b"A=caf\xe9")
+        text = """{"mcpServers": {
+          "a": {"command": "x", "envFile": "lines"},
+          "b": {"command": "x", "envFile": "latin1"},
+          "c": {"command": "x", "env": {"A": "${file:latin1}"}},
+          "d": {"url": "https://a.example.com", "tokenFile": "${workspaceFolder}/latin1"},
+          "e": {"command": "x", "envFile": "absent"}}}"""
+        expected = [(line, "invalid") for line in (2, 2, 2, 2, 3, 4, 5)] + [(6, "unresolved")]
+        assert errors_of_file(lab, "servers", text) == expected
+
+
+def test_messages_name_the_cause():
+    """a backslash is not taken for a comma, nor a group for a key of a rule"""
+    with SignInCluster(provider=False) as lab:
+        path = pathlib.Path(lab.directory, "mistake.json")
+        for text, cause in (
+            ('{"rules": [{"name": "C:\\Users"}]}', "double each backslash"),
+            ('{"rules": [], "groups": {"dev": "carl"}}', '"dev" must be an array'),
+        ):
+            path.write_text(text)
+            assert cause in "".join(problems(lab, "--mcp-rules-file", str(path)))
 
 
 @pytest.mark.parametrize("kind", MARKED_FILES)

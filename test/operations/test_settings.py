@@ -78,7 +78,7 @@ def test_syntax_and_precedence(host):
     host.file.write_text(
         "\ufeff#ERLMCP_HTTP_PORT=1\nHTTP_PORT=2\nno_proxy=a\n\n"
         "ERLMCP_LOG_FILES=2\n\t ERLMCP_LOG_FILES='3' \r\nERLMCP_AUDIT_LOG=stdout\n"
-        'ERLMCP_MCP_SERVERS_FILE="$HOME #a=b"'
+        "ERLMCP_MCP_SERVERS_FILE='$HOME #a=b'"
     )
     values = host.config("--dir node")
     assert values["http_port"] == 8080
@@ -103,6 +103,12 @@ MALFORMED = [
     "ERLMCP_MCP_TOKEN='hidden' # A comment",
     "ERLMCP_DATA_DIR=/hidden  # A comment",
     "ERLANG_COOKIE=${file:/run/hidden}",
+    'ERLANG_COOKIE="${file:/run/hidden}"',
+    'ERLMCP_MCP_TOKEN="$(cat hidden)"',
+    "ERLMCP_DATA_DIR=hidden ERLMCP_MCP_API_KEYS=true",
+    "ERLMCP_DATA_DIR=hidden ; A comment",
+    "ERLMCP_DATA_DIR=\u201chidden\u201d",
+    "ERLMCP_DATA_DIR=hidden\u00a0",
     "export LOG_LEVEL=hidden",
     "hidden",
 ]
@@ -116,9 +122,21 @@ def test_malformed_setting(host):
     for command in "validate", "start", "foreground", "restart", "serve -- cat", "stdio":
         done = host.run(f"erlmcp --dir node {command}", 78, **from_systemd)
         output = done.stdout + done.stderr
-        assert re.findall(r"error: line (\d+) of erlmcp.env", output) == numbers
+        assert re.findall(r"error: \S+/erlmcp.env:(\d+): ", output) == numbers
         assert "hidden" not in output
     host.run("erlmcp --dir node pid", 2)
+
+
+def test_errors_have_their_lines(host):
+    """a malformed line, a bad value and an unknown name are located, unless they are the shell's"""
+    faults = "A B\nERLMCP_LOG_FILES=3\nERLMCP_LOG_FILES=many\nERLMCP_HTTP_PROT=1\n"
+    host.file.write_text(faults + host.file.read_text())
+    for variables, value in ({}, (str(host.file), 3)), ({"ERLMCP_LOG_FILES": "x"}, (None, None)):
+        done = host.run("erlmcp --dir node validate --json", 78, **variables)
+        problems = json.loads(done.stdout)["problems"]
+        places = [(p["file"], p["line"]) for p in problems if p["severity"] == "error"]
+        assert places == [value, (str(host.file), 4), (str(host.file), 1)]
+    assert f"{host.file}:3: log_files" in host.run("erlmcp --dir node start", 78).stderr
 
 
 def test_other_encoding(host):

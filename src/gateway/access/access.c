@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "auth/identity/caller.h"
+#include "gateway/access/joined_names.h"
 #include "gateway/access/rules.h"
 #include "gateway/access/selection_cache.h"
 #include "gateway/access/tool_check.h"
@@ -67,8 +68,9 @@ bool access_apply(struct gateway *gw, json_t *document, const char *source, bool
 
 	if (document == NULL)
 		(void)snprintf(error, sizeof error, "%s", source);
-	else if (!(committed && json_is_null(document)) &&
-	         access_rules_parse(document, &rules, problem) != ST_OK)
+	else if ((!committed && !joined_names_check(document, problem, sizeof problem)) ||
+	         (!(committed && json_is_null(document)) &&
+	          access_rules_parse(document, &rules, problem) != ST_OK))
 		(void)snprintf(error, sizeof error, "%.180s: %s", source, problem);
 	a->error_changed = a->error_changed || strcmp(a->error, error) != 0;
 	memcpy(a->error, error, sizeof error);

@@ -8,6 +8,7 @@
 
 #include "auth/identity/allow_list.h"
 #include "auth/identity/caller.h"
+#include "gateway/access/joined_names.h"
 #include "gateway/access/rule_fit.h"
 #include "gateway/access/trimmed_rules.h"
 #include "lib/base/alloc.h"
@@ -101,13 +102,15 @@ static bool is_text(const json_t *value)
 	return len > 0 && len <= ACCESS_PATTERN_MAX && strlen(json_string_value(value)) == len;
 }
 
-static void check_list(enum rule_key key, const json_t *list, struct error_list *errors)
+/* name is the key that the list has in the file. */
+static void check_list(enum rule_key key, const char *name, const json_t *list,
+                       struct error_list *errors)
 {
 	const json_t *item;
 	size_t i;
 
 	if (!json_is_array(list))
-		error_add(errors, NULL, "\"%s\" must be an array of strings", key_name(key));
+		error_add(errors, NULL, "\"%.64s\" must be an array of strings", name);
 	else if (key == KEY_SCOPES && json_array_size(list) == 0)
 		error_add(errors, NULL, "\"scopes\" is empty: list a scope, or remove the key");
 	json_array_foreach (list, i, item) {
@@ -116,19 +119,21 @@ static void check_list(enum rule_key key, const json_t *list, struct error_list 
 
 		if (!is_text(item))
 			error_add(errors, NULL,
-			          "item %zu of \"%s\" must be a string of 1 to %d bytes", i + 1,
-			          key_name(key), ACCESS_PATTERN_MAX);
+			          "item %zu of \"%.64s\" must be a string of 1 to %d bytes", i + 1,
+			          name, ACCESS_PATTERN_MAX);
 		else if (rule_keys[key].type == TYPE_NAMES &&
 		         (text[0] == '!' || strchr(text, '*') != NULL))
-			error_add(errors, NULL,
-			          "\"%s\" takes exact names, not the pattern \"%.64s\". To match "
-			          "every user, write \"users\": [\"*\"]",
-			          key_name(key), text);
+			error_add(
+			    errors, NULL,
+			    "\"%.64s\" takes exact names, not the pattern \"%.64s\". To match "
+			    "every user, write \"users\": [\"*\"]",
+			    name, text);
 		else if (rule_keys[key].type == TYPE_PATTERNS && !pattern_is_complete(text))
-			error_add(errors, NULL,
-			          "\"%.64s\" in \"%s\" is not a complete pattern: escape a literal "
-			          "!, [ or \\ with a backslash",
-			          text, key_name(key));
+			error_add(
+			    errors, NULL,
+			    "\"%.64s\" in \"%.64s\" is not a complete pattern: escape a literal "
+			    "!, [ or \\ with a backslash",
+			    text, name);
 	}
 }
 
@@ -176,7 +181,7 @@ static void parse_member(struct rule *rule, const char *name, const json_t *valu
 		error_add(errors, NULL, "\"%s\" must be a string of 1 to %d bytes", name,
 		          ACCESS_PATTERN_MAX);
 	if (rule_keys[key].type == TYPE_NAMES || rule_keys[key].type == TYPE_PATTERNS)
-		check_list(key, value, errors);
+		check_list(key, key_name(key), value, errors);
 }
 
 static bool has_any(const struct rule *rule, enum rule_key first, enum rule_key last)
@@ -207,9 +212,14 @@ static void compile_arguments(struct rule *rule, struct error_list *errors)
 		error_add(errors, "arguments",
 		          "\"arguments\" restricts only tools: move \"prompts\", "
 		          "\"resources\" and \"operator\" to a rule of their own");
-	if (!schema_lint(rule->arguments, NULL, reason) ||
-	    schema_new_strict(rule->arguments, &rule->schema, reason) != ST_OK)
+	if (!schema_lint(rule->arguments, NULL, reason)) {
 		error_add(errors, "arguments", "\"arguments\": %s", reason);
+		/* Compiling the whole schema could report the same mistake again. */
+		if (!schema_lint_patterns(rule->arguments, reason))
+			error_add(errors, "arguments", "\"arguments\": %s", reason);
+	} else if (schema_new_strict(rule->arguments, &rule->schema, reason) != ST_OK) {
+		error_add(errors, "arguments", "\"arguments\": %s", reason);
+	}
 }
 
 /* errors must be empty. */
@@ -258,7 +268,7 @@ static void check_groups(json_t *groups, struct error_list *errors)
 		AUTO_ERROR_LIST found = {0};
 		ERRORS_IN_MEMBER(errors, name);
 
-		check_list(KEY_USERS, members, &found);
+		check_list(KEY_USERS, name, members, &found);
 		(void)snprintf(label, sizeof label, "group \"%.64s\"", name);
 		error_add_all(errors, label, &found);
 	}
@@ -333,6 +343,7 @@ static struct access_rules *parse_file(json_t *written, struct error_list *error
 void access_rules_find_errors(json_t *file, struct error_list *errors)
 {
 	access_rules_free(parse_file(file, errors));
+	joined_names_find(file, errors);
 }
 
 enum status access_rules_parse(json_t *file, struct access_rules **ret,

@@ -35,6 +35,7 @@
 #include <string.h>
 
 #include "gateway/access/access.h"
+#include "gateway/access/joined_names.h"
 #include "gateway/access/rules.h"
 #include "gateway/access/trimmed_rules.h"
 #include "gateway/audit/audit.h"
@@ -1033,10 +1034,21 @@ static bool check_spaces(struct change *change)
 	                                           json_string_value(json_array_get(names, 0)));
 }
 
+/* A rollback restores rules that were in force. */
+static bool check_commas(struct change *change)
+{
+	char error[ACCESS_ERROR_MAX];
+
+	return change->request.kind == CHANGE_KIND_ROLLBACK ||
+	       joined_names_check(change->proposed[REVISION_RULES], error, sizeof error) ||
+	       fail(change, CHANGE_REJECTED, "rules: %s", error);
+}
+
 static void advance_checks(struct change *change)
 {
 	if (change->local.state == CHECK_MISSING) {
-		if (!check_sizes(change) || !check_spaces(change) || !check_exposure(change))
+		if (!check_sizes(change) || !check_commas(change) || !check_spaces(change) ||
+		    !check_exposure(change))
 			return;
 		start_local_check(change);
 	}

@@ -6,10 +6,16 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/patterns.h"
 #include "lib/base/text.h"
 
 #define BLANKS    " \t"
 #define LINE_ENDS "\r\n"
+
+#define EXPANSION_PROBLEM                                                                          \
+	"nothing is expanded in this file; write the value itself, or put it in single quotes if " \
+	"it is meant literally"
+#define TYPOGRAPHIC_QUOTE "(\u2018|\u2019|\u201a|\u201c|\u201d|\u201e|\u00ab|\u00bb)"
 
 /* A $ in the middle of a word, as in a password, matches none of these. */
 static const char expansion_pattern[] =
@@ -17,6 +23,26 @@ static const char expansion_pattern[] =
     "|[$][(][A-Za-z</][^)]*[)]|^`.*`$"                /* $(command), `command` */
     "|^[$][A-Za-z_][A-Za-z0-9_]*(/|$)|^~/"            /* $name, $name/path, ~/path */
     "|(^|[ /:@,=-])[$][A-Z_][A-Z0-9_]+([ /:@,.-]|$)"; /* node@$HOST, /bin:$PATH */
+
+/* What an unquoted value of the plain syntax must not look like. */
+static const struct {
+	const char *pattern;
+	const char *problem;
+} unquoted_mistakes[] = {
+    {expansion_pattern, EXPANSION_PROBLEM},
+    {"[ \t];|;[ \t]|[ \t]//[ \t]|\u00a0#",
+     "a comment or another assignment must be on its own line; move it, or quote the value if all "
+     "of this belongs to it"},
+    /* Padded base64, as in "Basic dXNlcg==", is not such a name. */
+    {"[ \t]([A-Z_][A-Z0-9_]*|[a-z]+_[a-z_]+)=",
+     "each assignment must be on its own line; split the line, or quote the value if all of this "
+     "belongs to it"},
+    {"^" TYPOGRAPHIC_QUOTE "|" TYPOGRAPHIC_QUOTE "$",
+     "the value has typographic quotes; replace them with ', or put it in single quotes if they "
+     "belong to it"},
+    {"[\\]$", "a value cannot continue on the next line; join the lines, or put it in single "
+              "quotes if it ends with a backslash"},
+};
 
 static const char *skip_blanks(const char *at)
 {
@@ -28,18 +54,30 @@ static bool is_line_end(char c)
 	return c == '\0' || c == '\r' || c == '\n';
 }
 
-static bool looks_like_expansion(const char *value)
+static bool matches(const char *value, const char *pattern)
 {
-	regex_t pattern;
-	bool matches;
+	regex_t compiled;
+	bool is_match;
 
-	if (strpbrk(value, "$`~") == NULL)
-		return false;
-	if (regcomp(&pattern, expansion_pattern, REG_EXTENDED | REG_NOSUB) != 0)
+	if (regcomp(&compiled, pattern, REG_EXTENDED | REG_NOSUB) != 0)
 		abort_for_lack_of_memory();
-	matches = regexec(&pattern, value, 0, NULL, 0) == 0;
-	regfree(&pattern);
-	return matches;
+	is_match = regexec(&compiled, value, 0, NULL, 0) == 0;
+	regfree(&compiled);
+	return is_match;
+}
+
+/* Return whether the value starts or ends with a space, such as U+00A0. */
+static bool has_outer_space(const char *value)
+{
+	bool is_space = false;
+
+	for (const char *at = value; *at != '\0';) {
+		const size_t width = pattern_space_width(at);
+
+		is_space = width > 0;
+		at += is_space ? width : 1;
+	}
+	return is_space || pattern_space_width(value) > 0;
 }
 
 /* --- Values: each function returns NULL, or the problem -------------------------------------- */
@@ -61,14 +99,13 @@ static const char *parse_unquoted(struct env_parser *parser, const char *start)
 	if (has_comment)
 		return "a comment must be on its own line; move it, or quote a value that contains "
 		       "\" #\"";
-	if (looks_like_expansion(parser->value))
-		return "nothing is expanded in this file; write the value itself, or put it in "
-		       "single "
-		       "quotes if it is meant literally";
-	if (*(end - 1) == '\\')
-		return "a value cannot continue on the next line; join the lines, or put it in "
-		       "single "
-		       "quotes if it ends with a backslash";
+	for (size_t i = 0; i < sizeof unquoted_mistakes / sizeof unquoted_mistakes[0]; i++) {
+		if (matches(parser->value, unquoted_mistakes[i].pattern))
+			return unquoted_mistakes[i].problem;
+	}
+	if (has_outer_space(parser->value))
+		return "the value starts or ends with an invisible space, such as U+00A0; remove "
+		       "it, or quote the value if that belongs to it";
 	return NULL;
 }
 
@@ -108,7 +145,7 @@ static char *unquote(const struct env_parser *parser, const char *open, const ch
 	return value;
 }
 
-/* On success, *ret_last is the closing quote. */
+/* If the value is complete, *ret_last is its closing quote. */
 static const char *parse_quoted(struct env_parser *parser, const char *open, const char **ret_last)
 {
 	const char *close = find_closing_quote(parser, open);
@@ -125,6 +162,10 @@ static const char *parse_quoted(struct env_parser *parser, const char *open, con
 		       "other kind of quotes";
 	parser->value = unquote(parser, open, close);
 	*ret_last = close;
+	/* A shell expands between double quotes too. */
+	if (parser->syntax == ENV_SYNTAX_PLAIN && *open == '"' &&
+	    matches(parser->value, expansion_pattern))
+		return EXPANSION_PROBLEM;
 	return NULL;
 }
 

@@ -54,8 +54,7 @@ static bool is_space(uint32_t code)
 	return false;
 }
 
-/* Return the number of bytes of the space at the start of text, or 0 if there is none. */
-static size_t space_width(const char *text)
+size_t pattern_space_width(const char *text)
 {
 	uint32_t code = 0;
 	const size_t width = utf8_read((const uint8_t *)text, strnlen(text, 4), &code);
@@ -65,8 +64,8 @@ static size_t space_width(const char *text)
 
 static const char *skip_spaces(const char *text)
 {
-	while (space_width(text) > 0)
-		text += space_width(text);
+	while (pattern_space_width(text) > 0)
+		text += pattern_space_width(text);
 	return text;
 }
 

@@ -24,7 +24,9 @@ struct path_base {
 };
 
 static json_t *supplied; /* the set of names for settings_file_supplies() */
-static json_t *invalid;  /* a message for each malformed line */
+static json_t *invalid;  /* [LINE, PROBLEM] for each malformed line */
+static json_t *lines;    /* by name, the number of the line that applies */
+static char loaded_path[PATH_MAX + sizeof SETTINGS_FILE];
 
 bool settings_file_supplies(const char *name)
 {
@@ -36,11 +38,39 @@ bool settings_file_is_valid(void)
 	return json_array_size(invalid) == 0;
 }
 
+static void locate_diagnostic(struct config_diagnostic *diagnostic, json_int_t line)
+{
+	char *text =
+	    xasprintf("%s:%" JSON_INTEGER_FORMAT ": %s", loaded_path, line, diagnostic->text);
+
+	free(diagnostic->text);
+	diagnostic->text = text;
+	diagnostic->file = xstrdup(loaded_path);
+	diagnostic->error.line = (unsigned)line;
+}
+
 void settings_file_report_errors(struct config *config)
 {
-	for (size_t i = 0; i < json_array_size(invalid); i++)
+	const json_t *item;
+	size_t i;
+
+	for (i = 0; i < config->n_diagnostics; i++) {
+		struct config_diagnostic *diagnostic = &config->diagnostics[i];
+		const char *name = json_string_value(json_array_get(diagnostic->error.path, 0));
+		const json_t *line = json_object_get(lines, name);
+
+		if (diagnostic->file == NULL && line != NULL && settings_file_supplies(name))
+			locate_diagnostic(diagnostic, json_integer_value(line));
+	}
+	json_array_foreach (invalid, i, item) {
+		const size_t next = config->n_diagnostics;
+
 		config_report(config, DIAGNOSTIC_ERROR, "%s",
-		              json_string_value(json_array_get(invalid, i)));
+		              json_string_value(json_array_get(item, 1)));
+		if (config->n_diagnostics > next)
+			locate_diagnostic(&config->diagnostics[next],
+			                  json_integer_value(json_array_get(item, 0)));
+	}
 }
 
 static bool is_relative_path(const char *name, const char *value)
@@ -114,35 +144,36 @@ static void parse_lines(const char *text, json_t *variables)
 {
 	struct env_parser parser = {.rest = text, .syntax = ENV_SYNTAX_PLAIN};
 
-	if (invalid == NULL)
+	if (invalid == NULL) {
 		invalid = json_array();
+		lines = json_object();
+	}
 	while (env_parser_next(&parser)) {
 		const char *problem = parser.problem;
 
 		if (problem == NULL && is_misspelled_setting(parser.name))
 			problem = "a setting's variable is in uppercase; `erlmcp config --help` "
 			          "lists them";
-		if (problem == NULL)
-			(void)json_object_set_new(variables, parser.name,
-			                          json_string(parser.value));
-		else
+		if (problem != NULL) {
 			(void)json_array_append_new(
-			    invalid,
-			    json_sprintf("line %u of " SETTINGS_FILE ": %s", parser.line, problem));
+			    invalid, json_pack("[I, s]", (json_int_t)parser.line, problem));
+			continue;
+		}
+		(void)json_object_set_new(variables, parser.name, json_string(parser.value));
+		(void)json_object_set_new(lines, parser.name, json_integer(parser.line));
 	}
 }
 
 static enum status load_file(const struct path_base *base, const char **ret_cause)
 {
-	char path[PATH_MAX + sizeof SETTINGS_FILE];
 	AUTO_BUF text = buf_with_limit(CONFIG_FILE_MAX);
 	enum status st;
 	json_auto_t *variables = json_object();
 	const char *name;
 	json_t *value;
 
-	(void)snprintf(path, sizeof path, "%s/" SETTINGS_FILE, base->dir);
-	st = regular_file_read_trusted(path, &text, ret_cause);
+	(void)snprintf(loaded_path, sizeof loaded_path, "%s/" SETTINGS_FILE, base->dir);
+	st = regular_file_read_trusted(loaded_path, &text, ret_cause);
 	if (st == ST_OK)
 		st = text_file_accept(&text, ret_cause);
 	if (st != ST_OK)

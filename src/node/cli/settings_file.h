@@ -30,7 +30,8 @@ CHECKED enum status settings_file_load_directory(const char *dir, const char **r
 /* Return false if the loaded file has a malformed line. */
 bool settings_file_is_valid(void);
 
-/* Add an error with the number of each such line to the diagnostics of config. */
+/* Add an error for each such line to the diagnostics of config, and give those about one of the
+ * file's variables their file and line. */
 void settings_file_report_errors(struct config *config);
 
 /* Return true if the file that was loaded has the variable's current value, even if systemd or the

@@ -1,6 +1,7 @@
 #include "upstream/config/entry.h"
 
 #include <ctype.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -477,6 +478,20 @@ static void redact_errors(const struct upstream_config *config, struct error_lis
 	}
 }
 
+static void warn_about_commas(const struct upstream_config *config, const char *key)
+{
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (json_object_get(config->entry, key), i, item) {
+		if (json_is_string(item) && strstr(json_string_value(item), ", ") != NULL)
+			upstream_config_warn(config, UPSTREAM_LOG_WARNING, key,
+			                     "write each name as a string of its own",
+			                     "\"%.128s\" in \"%s\" is a single name, not a list",
+			                     json_string_value(item), key);
+	}
+}
+
 static void trim_filters(struct upstream_config *config)
 {
 	for (const struct entry_key *key = entry_keys; key->name != NULL; key++) {
@@ -484,11 +499,30 @@ static void trim_filters(struct upstream_config *config)
 		    key->type == KEY_PATTERNS || key->type == KEY_ALLOW_LIST ||
 		    key->type == KEY_DENY_LIST || key->type == KEY_ENTRY_FILTER;
 
-		if (has_patterns && patterns_trim(json_object_get(config->entry, key->name)))
-			upstream_config_warn(config, UPSTREAM_LOG_NOTICE, key->name, NULL,
-			                     "ignoring the spaces around a name in \"%s\"",
-			                     key->name);
+		if (!has_patterns)
+			continue;
+		if (patterns_trim(json_object_get(config->entry, key->name)))
+			upstream_config_warn(
+			    config, UPSTREAM_LOG_NOTICE, key->name, "write the name without them",
+			    "ignoring the spaces around a name in \"%s\"", key->name);
+		warn_about_commas(config, key->name);
 	}
+}
+
+/* Some clients write "local", "remote" or "url", which say no more than "command" or "url" does. */
+static void warn_about_type(const struct upstream_config *config)
+{
+	const char *type = json_opt_str(config->entry, "type");
+	const bool has_url = upstream_config_url(config->entry) != NULL;
+
+	if (type == NULL ||
+	    fnmatch("@(stdio|http|streamable*|sse|local|remote|url)", type, FNM_EXTMATCH) == 0)
+		return;
+	upstream_config_warn(
+	    config, UPSTREAM_LOG_WARNING, "type",
+	    has_url ? "write \"http\" or \"sse\", or remove \"type\" so that both are tried"
+	            : "write \"stdio\", or remove \"type\"",
+	    "ignoring \"type\": \"%.64s\" is not a supported transport", type);
 }
 
 /* Takes ownership of the members of files. */
@@ -508,6 +542,7 @@ static struct upstream_config *parse_entry(const struct upstream_file *file, con
 	config->input_defaults = variables_input_defaults(file->json, entry);
 	trim_filters(config);
 	read_entry(config, errors);
+	warn_about_type(config);
 	upstream_config_require(errors, collect_credentials(config));
 	/* A file that hangs must not pass for a missing one, which can select a default. */
 	if (path_io_history()->timeouts != timeouts) {

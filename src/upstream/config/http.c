@@ -78,6 +78,9 @@ static void append_header(struct upstream_config *config, struct buf *b, const c
 		              "check whether a variable in it is empty, or remove the space");
 	} else if (!valid_name || !mcp_header_value_is_safe(value)) {
 		error_add(errors, NULL, "invalid name or value for HTTP header %.200s", name);
+		if (!valid_name)
+			error_add_fix(errors, "write only the header's name as the key, without "
+			                      "spaces or a colon, as in \"X-Api-Key\": \"VALUE\"");
 	}
 	upstream_config_require(errors, secret_text_collect_value(&config->secrets, name, value));
 	buf_printf(b, "%s: %s\n", name, value);

@@ -52,9 +52,12 @@ static json_t *reread_env_file(const struct upstream_config *config, const char 
 	json_t *variables = json_copy(previous);
 	const char *name;
 	json_t *old_value;
+	AUTO_ERROR_LIST errors = {0};
 
-	if (variables_read_env_file(config, path, found, problem) != ST_OK)
+	if (variables_read_env_file(config, path, found, &errors) != ST_OK) {
+		error_list_format(&errors, NULL, problem, UPSTREAM_REASON_MAX);
 		return variables;
+	}
 	json_object_foreach (previous, name, old_value) {
 		json_t *value = json_object_get(found, name);
 

@@ -82,14 +82,12 @@ static void add_env_file(struct upstream_config *config, const char *path, json_
                          struct error_list *errors)
 {
 	json_auto_t *variables = json_incref(json_object_get(config->files.env_files, path));
-	char reason[UPSTREAM_REASON_MAX] = "out of memory";
 	const char *name;
 	json_t *value;
 
 	if (variables == NULL) {
 		variables = json_object();
-		if (variables_read_env_file(config, path, variables, reason) != ST_OK)
-			upstream_config_add_missing(errors, "envFile", reason);
+		variables_read_env_file(config, path, variables, errors);
 		(void)json_object_set_nocheck(config->files.env_files, path, variables);
 	}
 	json_object_foreach (variables, name, value) {

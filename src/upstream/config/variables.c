@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/env_parser.h"
@@ -113,22 +114,27 @@ static enum status read_file(const struct upstream_config *config, const char *p
 }
 
 enum status variables_read_env_file(const struct upstream_config *config, const char *path,
-                                    json_t *env, char *reason)
+                                    json_t *env, struct error_list *errors)
 {
+	char reason[UPSTREAM_REASON_MAX] = "out of memory";
 	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX);
-	const enum status st = read_file(config, path, &text, reason);
+	enum status st = read_file(config, path, &text, reason);
 	struct env_parser parser = {.rest = buf_text(&text), .syntax = ENV_SYNTAX_DOTENV};
 
-	if (st != ST_OK)
-		return st == ST_NOMEM ? ST_NOMEM : ST_NOT_FOUND;
-	while (env_parser_next(&parser) && parser.problem == NULL)
-		(void)json_object_set_new(env, parser.name, json_string(parser.value));
-	env_parser_close(&parser);
-	if (parser.problem == NULL)
-		return ST_OK;
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read line %u of %.512s: %s",
-	               parser.line, path, parser.problem);
-	return ST_NOT_FOUND;
+	if (st == ST_REFUSED)
+		return error_add(errors, "envFile", "%s", reason);
+	if (st != ST_OK) {
+		upstream_config_add_missing(errors, "envFile", reason);
+		return st;
+	}
+	while (env_parser_next(&parser)) {
+		if (parser.problem == NULL)
+			(void)json_object_set_new(env, parser.name, json_string(parser.value));
+		else
+			st = error_add(errors, "envFile", "cannot read line %u of %.512s: %s",
+			               parser.line, path, parser.problem);
+	}
+	return st;
 }
 
 /* --- Looking up one reference ---------------------------------------------------------------- */
@@ -348,8 +354,8 @@ static bool accept_reference(struct error *error, struct buf *b, struct error_li
 {
 	if (error->code == ST_OK)
 		return true;
-	if (error->code == ST_REFUSED) /* the node's copy of the file may be text */
-		error->code = ST_NOT_FOUND;
+	if (error->code == ST_REFUSED) /* a file that is not UTF-8 text */
+		error->code = ST_INVALID;
 	error_add_copy(errors, NULL, error);
 	buf_printf(b, VARIABLE_PLACEHOLDER);
 	return false;
@@ -433,8 +439,9 @@ static bool expand_references(struct upstream_config *config, json_t *files, con
  * a password. */
 static const char *find_bare_reference(const char *text)
 {
-	const char *token = skip_prefix(text, "Bearer ");
-	const char *name = skip_prefix(token != NULL ? token : text, "$");
+	static const char scheme[] = "Bearer "; /* in any case (RFC 9110, 11.1) */
+	const bool has_scheme = strncasecmp(text, scheme, strlen(scheme)) == 0;
+	const char *name = skip_prefix(has_scheme ? text + strlen(scheme) : text, "$");
 
 	if (name == NULL || !(isalpha((unsigned char)name[0]) || name[0] == '_'))
 		return NULL;

@@ -64,10 +64,10 @@ bool variables_expand_member(struct upstream_config *config, const char *key, ch
 json_t *variables_input_defaults(const json_t *file, const json_t *entry);
 
 /* Add the NAME=VALUE lines of a dotenv file to the JSON object env. A relative path starts at the
- * workspace. Returns ST_OK, ST_NOT_FOUND if the file or one of its lines cannot be read, or
- * ST_NOMEM. */
-CHECKED enum status variables_read_env_file(const struct upstream_config *config, const char *path,
-                                            json_t *env, char *reason);
+ * workspace. Returns ST_OK, or adds errors about "envFile" and returns their code: ST_NOT_FOUND if
+ * the file cannot be read, ST_INVALID for another encoding and each malformed line, or ST_NOMEM. */
+enum status variables_read_env_file(const struct upstream_config *config, const char *path,
+                                    json_t *env, struct error_list *errors);
 
 /* Read a small regular file into the empty buffer b, without trailing white space. A relative path
  * starts at the workspace. Returns ST_OK, ST_NOT_FOUND if the file cannot be read, ST_REFUSED if

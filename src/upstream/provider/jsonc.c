@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/text.h"
 #include "lib/os/text_file.h"
 
 /* Conversion to strict JSON, preserving line numbers */
@@ -80,6 +81,9 @@ static void describe_parse_error(const json_error_t *cause, struct error *error)
 	          cause->text);
 	if (code == json_error_duplicate_key)
 		error_set_fix(error, "remove or rename one of the two keys");
+	else if (text_starts_with(cause->text, "invalid escape")) /* it has no code of its own */
+		error_set_fix(
+		    error, "double each backslash that is meant literally, as in \"C:\\\\Users\"");
 	else
 		error_set_fix(
 		    error,
