@@ -2,10 +2,12 @@
 
 import json
 import os
+import pathlib
 
 import pytest
 
 from apply_cluster import REJECTED, Cluster, allow, history
+from diagnostics import alarms
 from gateway import ERLMCP, Gateway, python, rewrite
 from host import previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
@@ -73,6 +75,24 @@ def test_names_joined_by_commas(lab):
     create_keys(node, "CN=eve,O=x", "di")
     node.admin("apply", "--force", "--rules", lab.save(allow("*", "!CN=eve\\,O=x")))
     assert [may_call(node, user) for user in ("CN=eve,O=x", "di")] == [False, True]
+
+
+def test_first_rules_with_joined_names():
+    """a node without a revision refuses them, and takes the corrected file"""
+    with Gateway(notes=python("good")) as lab:
+        node = lab.nodes[0]
+        path = pathlib.Path(lab.directory, "rules.json")
+        path.write_text(json.dumps(allow("*", "!eve, !mal")))
+        lab.settings.update(ERLMCP_MCP_API_KEYS="true", ERLMCP_MCP_RULES_FILE=str(path))
+        lab.start(wait=False)
+        lab.wait_serving()
+        wait_until(lambda: "a single name" in alarms(node).get("rules_invalid", ""), WAIT_TIMEOUT_S)
+        create_keys(node, "eve", "ann")
+        path.write_text(json.dumps(allow("*", "!eve", "!mal")))
+        wait_until(lambda: "rules_invalid" not in alarms(node), WAIT_TIMEOUT_S)
+        lab.wait_listed("notes")
+        for user, code in ("eve", 1), ("ann", 0):
+            assert node.run("erlmcp-admin", "can-i", user, "notes_greet").returncode == code
 
 
 def test_rules_of_a_company(lab):
