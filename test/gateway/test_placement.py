@@ -95,7 +95,8 @@ def test_instance_moves_when_it_cannot_start():
         assert first.texts(2, "count") == ["0 2"], "a running instance stays"
         lab.break_upstream(2)
         (text,) = RoamingClient(lab).texts(0, "count")
-        assert "DATABASE_URL is not set" in text and "unknown" not in text, text
+        assert "exited with status 1" in text
+        assert "The call did not run" in text
 
 
 def test_instance_never_returns_to_failed_node():

@@ -39,7 +39,7 @@ def test_failed_start():
             lambda: new_session(alice).call("node") == "0", 60, "the entry node runs the upstream"
         )
         for _ in range(3):
-            assert "private text" in new_session(bob, sampling="private text").call("node")
+            assert "exited with status" in new_session(bob, sampling="private text").call("node")
             assert new_session(alice).call("node") == "0"
         assert not any(node.log.grep("private text") for node in lab.nodes[1:])
 
@@ -85,7 +85,7 @@ def test_failed_calls():
 
 
 def test_redaction_confirms_no_guesses():
-    """errors and crash reports hide the user's own secret, and do not reveal which guess is another's"""
+    """results and errors hide the user's own secret, and do not reveal which guess is another's"""
     with tempfile.TemporaryDirectory() as secrets:
         for name in ("alice", "bob"):
             pathlib.Path(secrets, name).write_text(f"password-of-{name}", encoding="ascii")
@@ -99,11 +99,14 @@ def test_redaction_confirms_no_guesses():
             alice, bob = (team.User(node, name) for name in ("alice", "bob"))
             assert alice.call("quote", text="password-of-alice") == "[redacted]"
             guesses = "password-of-alice password-of-catalog password-of-bob"
-            for how in ("result", "error", "crash"):
+            for how in ("result", "error"):
                 response = str(
                     bob.request("tools/call", name="quote", arguments={"text": guesses, "how": how})
                 )
                 assert "password-of-alice password-of-catalog [redacted]" in response, response
+            crash = bob.call("quote", text=guesses, how="crash")
+            assert "exited with status 1" in crash
+            assert "password-of-" not in crash
             assert not node.log.grep("password-of-")
 
 

@@ -99,8 +99,12 @@ def payload(rng, spaces=("", "", " ", "\t")):
 
 
 def payloads(text):
-    """Return the text of the generated values in a message, in sorted order."""
-    return sorted(re.findall(r'\["<<",(.*?),">>"\]', text.replace("\r", "").replace("\n", "")))
+    """Return the text of the generated values in a message, in sorted order.
+
+    The gateway removes line breaks, and escapes Unicode's line separator in events.
+    """
+    text = text.replace("\r", "").replace("\n", "").replace("\u2028", "\\u2028")
+    return sorted(re.findall(r'\["<<",(.*?),">>"\]', text))
 
 
 def digest(text):
