@@ -53,7 +53,7 @@ def test_input_default():
     """a changed default is tested and takes effect, and restarts only the servers that use it"""
     old, new, other = upstream("notes", ["old"]), upstream("notes", ["new"]), upstream("other")
     servers = {"notes": {**old, "args": [*old["args"][:-1], "${input:catalog}"]}, "other": other}
-    with cluster(other=other) as lab:
+    with cluster(other=other).with_secrets_key() as lab:
         lab.serve()
         ann = team.User(lab.nodes[1], "ann")
         for entry, tool in (old, "notes_old"), (new, "notes_new"):

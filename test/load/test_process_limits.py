@@ -108,5 +108,10 @@ def test_idle_timeout():
 def test_excess_stderr_is_discarded():
     """a flood on stderr does not block the tool, and its last line still explains an exit"""
     with Gateway(a=hungry(timeout=30)).serve("a") as lab:
-        assert "the last words" in open_session(lab)("spam", lines=100000, last="the last words")
+        assert "exited with" in open_session(lab)("spam", lines=100000, last="the last words")
+        wait_until(
+            lambda: "the last words" in lab.nodes[0].admin("logs", "a", code=None).text,
+            30,
+            "operators see the last line",
+        )
         assert len(lab.log.grep("MCP server a: ")) < 50

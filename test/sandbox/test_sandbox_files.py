@@ -177,7 +177,7 @@ def test_rolling_restart():
                 assert result["structuredContent"]["entities"] == ENTITIES
                 assert LEFT_BEHIND in result["structuredContent"]["erlmcpNote"]
         result = read_graph(sessionless)
-        assert "erlmcpNote" not in result["structuredContent"]
+        assert LEFT_BEHIND in result["structuredContent"]["erlmcpNote"]
         assert LEFT_BEHIND in result["content"][-1]["text"]
         assert "your last call" not in str(result)
         # A pause of the owner restarts the server, which is reported again.
