@@ -33,11 +33,28 @@ const char *config_nearest_key(const char *word)
 	return spelling_nearest(name, key_name, config_n_keys);
 }
 
+/* Return the variable that is word followed by _FILE, or NULL. */
+static const char *find_file_variable(const char *word)
+{
+	const size_t len = strlen(word);
+
+	for (size_t i = 0; i < config_n_keys; i++) {
+		const char *name = key_env(i);
+
+		if (name != NULL && text_starts_with(name, word) &&
+		    strcmp(name + len, "_FILE") == 0)
+			return name;
+	}
+	return NULL;
+}
+
 const char *config_nearest_env(const char *word)
 {
 	static const char prefix[] = "ERLMCP_";
-	const char *found = spelling_nearest(word, key_env, config_n_keys);
+	const char *found = find_file_variable(word);
 
+	if (found == NULL)
+		found = spelling_nearest(word, key_env, config_n_keys);
 	/* Some variables have no ERLMCP_ prefix, and users may add it by mistake. */
 	if (found == NULL && strncmp(word, prefix, sizeof prefix - 1) == 0)
 		found = spelling_nearest(word + sizeof prefix - 1, key_env, config_n_keys);

@@ -221,7 +221,7 @@ static bool check_log_ownership(struct node *n, const char *raft_dir, const stru
 		return true;
 	log_line(n->log, LOG_ERROR,
 	         "%s contains a Raft log, but %s/identity is missing or blank. Restore it, or move "
-	         "the whole data directory aside to rejoin as a new member",
+	         "all of the data directory except homes aside to rejoin as a new member",
 	         raft_dir, n->config->data_dir);
 	return false;
 }
@@ -251,8 +251,8 @@ static bool load_identity(struct node *n, const char *raft_dir, struct identity 
 		return false;
 	} else if (st != ST_OK) {
 		log_line(n->log, LOG_ERROR,
-		         "%s/identity: %s (%s). Restore it, or move the whole data "
-		         "directory aside to rejoin as a new member",
+		         "%s/identity: %s (%s). Restore it, or move all of the data "
+		         "directory except homes aside to rejoin as a new member",
 		         n->config->data_dir, status_text(st), fault.reason);
 		return false;
 	}
@@ -361,7 +361,8 @@ static const char *load_failure_remedy(const struct node *n, enum status st)
 	if (st != ST_CORRUPT)
 		return "Fix the reported problem and restart the node";
 	if (n->config->n_expected > 1)
-		return "Move the data directory aside to rejoin as a new member";
+		return "Move all of the data directory except homes aside to rejoin as a new "
+		       "member";
 	return "Keep the data directory, which may be the only copy. Put any missing file back, or "
 	       "try `erlmcp-admin backup salvage FILE` before you restore an older backup";
 }

@@ -60,6 +60,10 @@ void upstream_set_home_presence(struct provider *provider, const struct affinity
 		state_loss_record_absent_files(inst);
 	else if (presence == HOME_HERE)
 		state_loss_record_present_files(inst);
+	else if (presence == HOME_UNKNOWN)
+		state_loss_record_unknown_files(inst);
+	else
+		state_loss_record_no_files(inst);
 }
 
 void upstream_home_owner(const char *principal, char ret[HOME_OWNER_SIZE])

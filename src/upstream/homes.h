@@ -18,6 +18,7 @@ enum home_presence {
 	HOME_NOWHERE, /* no node is known to have any */
 	HOME_HERE,
 	HOME_ELSEWHERE,
+	HOME_UNKNOWN, /* a member that could not be asked may have some */
 };
 
 /* Return whether the provider is an upstream that gives each principal a home. The functions below

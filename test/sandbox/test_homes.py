@@ -16,6 +16,7 @@ from lab import WAIT_TIMEOUT_S, wait_until
 from sandbox_cluster import prepare_hostile_server
 
 ABSENT = "are absent until it can return"
+UNKNOWN = "may have earlier files"
 LOAD = "result = open('notes').read() if os.path.exists('notes') else 'none'"
 CACHE = "os.makedirs('.cache/tool', exist_ok=True); open('.cache/tool/index', 'w')"
 DAY_S = 86400
@@ -68,6 +69,19 @@ def wait_for_notes(user, text, server="a"):
     )
 
 
+def remove_unknown_user(node, name):
+    assert "user block --in-advance" in node.admin("user", "remove", name, code=1).stderr
+    node.admin("user", "block", "--in-advance", name)
+    node.admin("user", "remove", name)
+    node.admin("user", "unblock", name)
+
+
+def replace_holder(node, name):
+    node.admin("user", "remove", name)
+    node.admin("user", "unblock", name)
+    return team.User(node, name).initialize()
+
+
 @pytest.fixture(name="three", scope="module")
 def three_nodes():
     with cluster(3) as lab:
@@ -104,6 +118,7 @@ def test_node_with_the_files_is_drained(three, server):
     assert text.startswith("ok none")
     assert ABSENT in text
     save(carol, "meanwhile", server)
+    assert ABSENT in run(visit(carol, second), LOAD, server)
     first.admin("drain", "--cancel")
     wait_for_notes(carol, "original", server)
     assert run(visit(carol, second), LOAD, server) == "ok original"
@@ -177,6 +192,12 @@ def test_homes_of_the_previous_release():
         alice, gone = team.User(first, "alice"), team.User(first, "gone").initialize()
         save(gone, "of a removed user")
         first.admin("user", "remove", "gone")
+        reused = team.User(first, "reused").initialize()
+        save(reused, "of a forgotten user")
+        first.admin("user", "remove", "reused")
+        first.admin("user", "unblock", "reused")
+        ben = team.User(third, "ben").initialize()
+        save(ben, "of ben")
         save(visit(alice, first), "older")
         save(visit(alice, third), "newer")
         for node in lab.nodes:
@@ -189,10 +210,21 @@ def test_homes_of_the_previous_release():
         lab.wait_ready()
         wait_for_notes(visit(alice, second), "newer")
         assert run(visit(alice, first), LOAD) == "ok newer"
-        assert notes(first) == ["older, and changed"]
+        remove_unknown_user(first, "reused")
+        wait_until(lambda: notes(first) == ["older, and changed"], WAIT_TIMEOUT_S, "the deletion")
         (copy,) = homes(first, "alice")
         assert (copy["server"], copy["status"]) == ("a", "set aside")
         assert any(node.log.grep("user:alice has files on several nodes") for node in lab.nodes)
+
+        # No node has been told where the files of ben are, and no user has any in the server u.
+        third.stop()
+        session = visit(ben, first)
+        text = run(session, LOAD)
+        assert text.startswith("ok none")
+        assert UNKNOWN in text
+        assert run(session, LOAD, "u") == "ok none"
+        start(third)
+        wait_for_notes(session, "of ben")
 
 
 def test_files_outlast_a_holiday_and_a_move():
@@ -227,6 +259,43 @@ def test_files_outlast_a_holiday_and_a_move():
         )
         alice = team.User(node, "alice").initialize()
         assert run(alice, "open('precious/mod/file');" + LOAD) == "ok of alice"
+
+
+def test_restore_loses_a_removal():
+    """the files of a name's later holder are withheld, and outlast a repetition of the removal"""
+    with cluster(1) as lab:
+        (node,) = lab.serve("a", "u").nodes
+        backup, kept = (os.path.join(lab.directory, name) for name in ("backup", "kept"))
+        gina, _, _ = (team.User(node, name) for name in ("gina", "ida", "joe"))
+        joe = replace_holder(node, "joe")
+        save(joe, "of joe")
+        node.admin("backup", backup)
+        for name in "gina", "ida":
+            save(replace_holder(node, name), f"of the next {name}")
+        save(team.User(node, "hank").initialize(), "of hank")
+        node.stop(drain=False)
+        shutil.move(os.path.join(node.data, "homes"), kept)
+        node.wipe()
+        node.admin("restore", backup)
+        shutil.move(kept, os.path.join(node.data, "homes"))
+        lab.serve("a", "u")
+        node.admin("key", "reinstate")
+
+        assert run(visit(joe, node), LOAD) == "ok of joe"
+        gina = visit(gina, node)
+        assert run(gina, LOAD) == "ok none"
+        save(gina, "of the first gina")
+        for name in "gina", "ida", "ida", "joe":
+            replace_holder(node, name)
+        remove_unknown_user(node, "hank")
+        withheld = ["of the next gina", "of the next ida"]
+        wait_until(lambda: notes(node) == withheld, WAIT_TIMEOUT_S, "the deletions")
+        for name in "gina", "ida":
+            (home,) = homes(node, name)
+            assert home["status"] == "withheld"
+            assert run(team.User(node, name).initialize(), LOAD) == "ok none"
+        node.admin("home", "clear", home["id"])
+        assert notes(node) == ["of the next gina"]
 
 
 def test_removal_and_clearing():

@@ -789,15 +789,16 @@ static bool check_data_dir_empty(const struct cli *c)
 {
 	static const char *const parts[] = {"raft", "identity"};
 	const char *data_dir = c->config.values.data_dir;
-	const char *fix = "Move the directory aside, or set ERLMCP_DATA_DIR to another one";
+	const char *fix = "Move everything out of it except homes, which has users' files";
 	char path[CONFIG_PATH_MAX + 16];
 	struct stat info;
 
 	/* The service's user could not create the directory again. */
 	if (service_is_addressed(c))
 		fix =
-		    "Move everything but the backup out of it, and keep the directory itself. Also "
-		    "stop the other members and empty theirs, or they continue as the old cluster";
+		    "Move everything but the backup and homes out of it, and keep the directory "
+		    "itself. Also stop the other members and empty theirs, or they continue as the "
+		    "old cluster";
 	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
 		(void)snprintf(path, sizeof path, "%s/%s", data_dir, parts[i]);
 		if (stat(path, &info) != 0)

@@ -16,6 +16,7 @@
 #include "gateway/placement/home_choice.h"
 #include "gateway/placement/policy.h"
 #include "lib/base/alloc.h"
+#include "lib/base/json.h"
 #include "upstream/catalog.h"
 
 enum {
@@ -51,6 +52,7 @@ struct home_finder {
 	struct member_names members;
 	struct replica_request members_query;
 	int64_t members_due_us;
+	json_t *inheritors; /* see note_original(); owned; may be NULL */
 };
 
 /* A search in progress. */
@@ -75,6 +77,7 @@ struct home_search {
 	struct round *round; /* owned; NULL unless it waits for answers */
 
 	struct home_choice choice;
+	size_t n_answers; /* from which it was made */
 	int64_t own_rank;
 	bool is_outdated;
 	unsigned incomplete_rounds; /* in a row */
@@ -211,6 +214,18 @@ static void on_query(const struct home_finder *finder, uint64_t from, struct cur
 	(void)send_message(finder, from, &reply);
 }
 
+/* A home with a negative rank is from a release without claims, so it has none until its user
+ * returns. An upstream with one such home probably has more. Its name is a key of inheritors. */
+static void note_original(struct home_finder *finder, const struct provider *provider,
+                          const struct home_claim *original)
+{
+	if (original->rank >= 0)
+		return;
+	if (finder->inheritors == NULL)
+		finder->inheritors = json_object();
+	(void)json_object_set_new(finder->inheritors, upstream_name(provider), json_null());
+}
+
 static void accept_claim(const struct home_finder *finder, const struct provider *provider,
                          const char *principal, const struct home_claim *claim)
 {
@@ -222,14 +237,16 @@ static void accept_claim(const struct home_finder *finder, const struct provider
 	}
 }
 
-static void on_claim(const struct home_finder *finder, struct cursor *c)
+static void on_claim(struct home_finder *finder, struct cursor *c)
 {
 	char principal[MCP_PRINCIPAL_MAX];
 	const struct provider *provider = take_subject(finder, c, principal);
 	struct home_claim claim;
 
-	if (provider != NULL && take_claim(c, &claim))
-		accept_claim(finder, provider, principal, &claim);
+	if (provider == NULL || !take_claim(c, &claim))
+		return;
+	note_original(finder, provider, &claim);
+	accept_claim(finder, provider, principal, &claim);
 }
 
 static void announce_claim(const struct home_search *search)
@@ -266,6 +283,8 @@ static void conclude(struct home_search *search)
 	const struct round *round = search->round;
 
 	search->choice = home_choose(round->answers, round->n_answers, &search->finder->members);
+	search->n_answers = round->n_answers;
+	note_original(search->finder, search->provider, &search->choice.original);
 	search->searched_us = frontend_now_us(frontend_of(search->finder));
 	search->incomplete_rounds = round->is_incomplete ? search->incomplete_rounds + 1 : 0;
 	drop_round(search);
@@ -437,10 +456,18 @@ bool home_search_has_better_node(const struct home_search *search)
 	       (search->own_rank == 0 || search->choice.rank < search->own_rank);
 }
 
+static bool may_have_missed_files(const struct home_search *search)
+{
+	const struct home_finder *finder = search->finder;
+
+	return search->n_answers > 0 && search->n_answers < finder->members.n &&
+	       json_object_get(finder->inheritors, upstream_name(search->provider)) != NULL;
+}
+
 enum home_presence home_search_presence(const struct home_search *search)
 {
 	if (search->choice.original.rank == 0)
-		return HOME_NOWHERE;
+		return may_have_missed_files(search) ? HOME_UNKNOWN : HOME_NOWHERE;
 	return search->choice.original.rank == search->own_rank ? HOME_HERE : HOME_ELSEWHERE;
 }
 
@@ -509,6 +536,7 @@ struct home_finder *home_finder_new(struct gateway *gw, struct placement_policy 
 
 void home_finder_free(struct home_finder *finder)
 {
+	json_decref(finder->inheritors);
 	free(finder);
 }
 
@@ -535,7 +563,7 @@ void home_finder_tick(struct home_finder *finder)
 	struct frontend *f = frontend_of(finder);
 	const int64_t now_us = frontend_now_us(f);
 
-	if (finder->last_query_id == 0)
+	if (finder->last_query_id == 0 && finder->inheritors == NULL)
 		return;
 	update_peers(finder);
 	if (finder->members_query.id == 0 && now_us >= finder->members_due_us) {

@@ -8,6 +8,8 @@
 #include "lib/base/json_text.h"
 #include "upstream/homes.h"
 
+_Static_assert(HOME_REMOVAL_KNOWN_MS < REMOVAL_KEPT_MS, "an expired removal must not look lost");
+
 static void remove_homes(const struct removals *removals, const char *owner,
                          const struct table_row *row)
 {
@@ -39,6 +41,7 @@ static bool on_lifted_block(struct table_mirror *mirror, const struct table_row 
 	(void)old;
 	if (row == NULL)
 		return true;
+	/* This cuts off the time that follows the owner in the key. */
 	(void)snprintf(owner, sizeof owner, "%.*s", (int)row->key.len, row->key.at);
 	remove_homes(CONTAINER_OF(mirror, struct removals, lifted), owner, row);
 	return true;

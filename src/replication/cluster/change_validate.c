@@ -128,8 +128,8 @@ static bool check_reachable(struct validation *v)
 		              name, v->c->config.self);
 	if (m->foreign)
 		return reject(v, ST_REFUSED,
-		              "%.100s belongs to another cluster: move its data directory aside "
-		              "and start it again",
+		              "%.100s belongs to another cluster: move its data directory aside, "
+		              "keeping homes in place, and start it again",
 		              name);
 	if (!view_mutually_reachable(v->c, m) || m->untrusted)
 		return reject(v, ST_NOT_FOUND,
@@ -156,7 +156,8 @@ static bool check_admissible(struct validation *v)
 	if (m->header.identity != IDENTITY_EMPTY)
 		return reject(v, ST_REFUSED,
 		              "%.100s was a member before and has been removed: move its data "
-		              "directory aside, restart it and run this command again",
+		              "directory aside, keeping homes in place, restart it and run this "
+		              "command again",
 		              m->name);
 	if (m->seed_match == SEEDS_UNKNOWN)
 		return reject(v, ST_AGAIN, "%.100s is still connecting: try again", m->name);

@@ -86,8 +86,8 @@
 	X(OLD_COPY, "old_copy",                                                                    \
 	  "A peer has shown that the cluster has grown since this node's data was written.",       \
 	  "RB-007, Recovering from quorum loss",                                                   \
-	  "Stop this node, move its data directory aside, and start it with the members in "       \
-	  "ERLMCP_SEED_NODES. It then rejoins.")                                                   \
+	  "Stop this node, move its data directory aside, keeping homes in place, and start "      \
+	  "it with the members in ERLMCP_SEED_NODES. It then rejoins.")                            \
 	X(MINORITY, "minority",                                                                    \
 	  "The lease has expired and too few members are reachable: a minority must not "          \
 	  "serve.",                                                                                \

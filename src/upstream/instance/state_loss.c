@@ -57,9 +57,18 @@ bool state_loss_is_news(const struct instance *inst, const struct call *call)
 	return json_object_get(by_principal, principal_of(call)) == NULL;
 }
 
+/* Return whether a note is due that is only about files, and that a result may go without. */
+static bool has_note_on_files(const struct instance *inst)
+{
+	if (inst->state_lost || inst->reminders > 0)
+		return false;
+	return inst->file_loss == FILES_ABSENT || inst->file_loss == FILES_UNKNOWN;
+}
+
 bool state_loss_is_pending(const struct instance *inst, const struct call *call)
 {
-	return state_loss_is_news(inst, call) || count_reminders(inst, call) > 0;
+	return state_loss_is_news(inst, call) || count_reminders(inst, call) > 0 ||
+	       has_note_on_files(inst);
 }
 
 void state_loss_record_absent_files(struct instance *inst)
@@ -77,6 +86,22 @@ void state_loss_record_present_files(struct instance *inst)
 		inst->file_loss = inst->state_lost ? FILES_FOUND : FILES_KEPT;
 }
 
+void state_loss_record_unknown_files(struct instance *inst)
+{
+	if (inst->file_loss == FILES_KEPT || inst->file_loss == FILES_MAY_BE_ABSENT)
+		inst->file_loss = FILES_UNKNOWN;
+}
+
+void state_loss_record_no_files(struct instance *inst)
+{
+	if (has_note_on_files(inst))
+		inst->file_loss = FILES_KEPT;
+}
+
+#define UNKNOWN_FILES                                                                          \
+	"may have earlier files in a home directory on a node that cannot be reached. If so, " \
+	"they "                                                                                \
+	"are absent until it can return, and files that it writes here will not be added to them."
 #define ABSENT_FILES                                                                              \
 	"runs on another node than before, so the files in its home directory stayed behind and " \
 	"are absent until it can return. Files that it writes here will not be added to them."
@@ -89,6 +114,8 @@ static const char *describe_files(const struct instance *inst)
 		return "";
 	if (inst->file_loss == FILES_ABSENT)
 		return " It " ABSENT_FILES;
+	if (inst->file_loss == FILES_UNKNOWN)
+		return " It " UNKNOWN_FILES;
 	if (json_array_size(json_object_get(up->config->sandbox, "write")) > 0)
 		return " If it has moved to another node, its files stayed behind, except those on "
 		       "shared storage.";
@@ -107,6 +134,12 @@ void state_loss_describe(const struct instance *inst, const struct call *call,
 	const bool is_news = state_loss_is_news(inst, call);
 	const struct upstream *up = inst->upstream;
 
+	if (has_note_on_files(inst)) {
+		(void)snprintf(ret, STATE_LOSS_NOTE_MAX, "Note: the server \"%.128s\" %s",
+		               up->config->name,
+		               inst->file_loss == FILES_ABSENT ? ABSENT_FILES : UNKNOWN_FILES);
+		return;
+	}
 	if (inst->file_loss == FILES_ABSENT_FROM_START) {
 		(void)snprintf(ret, STATE_LOSS_NOTE_MAX,
 		               "Note: the server \"%.128s\" " ABSENT_FILES "%s", up->config->name,
@@ -131,6 +164,16 @@ void state_loss_describe(const struct instance *inst, const struct call *call,
 	    is_news ? "" : reminder);
 }
 
+/* Return what later results say, once the note and its reminders have been sent. */
+static enum file_loss find_lasting_loss(const struct instance *inst)
+{
+	if (inst->upstream->config->scope != UPSTREAM_SCOPE_USER)
+		return FILES_KEPT;
+	if (inst->file_loss == FILES_ABSENT || inst->file_loss == FILES_ABSENT_FROM_START)
+		return FILES_ABSENT;
+	return inst->file_loss == FILES_UNKNOWN ? FILES_UNKNOWN : FILES_KEPT;
+}
+
 void state_loss_mark_sent(struct instance *inst, const struct call *call, bool may_be_cut_off)
 {
 	json_t *by_principal = inst->upstream->move_reminders;
@@ -152,5 +195,5 @@ void state_loss_mark_sent(struct instance *inst, const struct call *call, bool m
 	inst->reminders = (uint8_t)reminders;
 	inst->state_lost = false;
 	if (inst->reminders == 0)
-		inst->file_loss = FILES_KEPT;
+		inst->file_loss = find_lasting_loss(inst);
 }

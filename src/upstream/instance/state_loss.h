@@ -1,7 +1,10 @@
 /* Tells the model that its instance has lost its state (mcp/note.h). No I/O.
  *
  * A client may hide a large result from its model. A note in such a result is therefore followed by
- * up to three reminders, until a small result or an error has carried one. */
+ * up to three reminders, until a small result or an error has carried one.
+ *
+ * An instance per user cannot tell that user's conversations apart. While its files are or may be
+ * absent, all of its results therefore say so. Those repetitions never make a call fail. */
 #ifndef UPSTREAM_INSTANCE_STATE_LOSS_H
 #define UPSTREAM_INSTANCE_STATE_LOSS_H
 
@@ -29,6 +32,10 @@ bool state_loss_is_advisory(const struct instance *inst);
 void state_loss_record_absent_files(struct instance *inst);
 /* Record that they are on this node, which changes the text of a pending note. */
 void state_loss_record_present_files(struct instance *inst);
+/* Record that they may be on a node that could not be asked. That calls for a note too. */
+void state_loss_record_unknown_files(struct instance *inst);
+/* Record that no node has any. */
+void state_loss_record_no_files(struct instance *inst);
 
 /* Return whether the caller has yet to get the note for the first time. */
 bool state_loss_is_news(const struct instance *inst, const struct call *call);

@@ -65,7 +65,8 @@ static int read_rank(const char *request, int option, struct buf *b)
 	int error = 0;
 
 	(void)option;
-	if (!home_entry_predates(entry, removal_ms))
+	if (!home_entry_predates(entry, removal_ms) &&
+	    home_entry_recent_removal(entry) <= removal_ms)
 		error = home_entry_rank(entry, &rank);
 	buf_printf(b, "%" PRId64, rank);
 	return error;
@@ -209,10 +210,14 @@ const char *homes_name_of(const char *principal)
 
 bool homes_add_removal(struct homes *homes, const char *owner, int64_t removal_ms)
 {
-	if (removal_ms <= json_get_int(homes->removals, owner))
-		return false;
+	char key[HOME_FACT_SIZE];
+
 	if (homes->removals == NULL)
 		homes->removals = json_object();
+	(void)snprintf(key, sizeof key, "%s@%" PRId64, owner, removal_ms);
+	(void)json_object_set_new(homes->removals, key, json_integer(removal_ms));
+	if (removal_ms <= json_get_int(homes->removals, owner))
+		return false;
 	(void)json_object_set_new(homes->removals, owner, json_integer(removal_ms));
 	return true;
 }

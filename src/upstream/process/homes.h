@@ -21,7 +21,7 @@ enum { HOME_ID_SIZE = 25 }; /* of an entry's name, including the NUL */
 /* It starts zeroed, and its fields are private. */
 struct homes {
 	char *origin;     /* see SANDBOX_ORIGIN; NULL until it has been read */
-	json_t *removals; /* the SANDBOX_REMOVAL by SANDBOX_OWNER_ID; may be NULL */
+	json_t *removals; /* the latest under OWNER, and each under OWNER@TIME; may be NULL */
 };
 
 /* Free the memory of homes. */
@@ -51,8 +51,8 @@ int64_t homes_find_removal(const struct homes *homes, const char *principal);
 /* Append all removals to b, as the sweep reads them (sandbox_launcher_main()). */
 void homes_list_removals(const struct homes *homes, struct buf *b);
 
-/* Store the home_entry_rank() of the principal's entry in *ret, or 0 if the entry is from before a
- * removal. Returns 0 or an errno value. */
+/* Store the home_entry_rank() of the principal's entry in *ret, or 0 if the entry is of another
+ * holder of the name. Returns 0 or an errno value. */
 CHECKED int homes_find_rank(struct homes *homes, const struct upstream *up, const char *principal,
                             int64_t *ret);
 

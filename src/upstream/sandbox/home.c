@@ -79,25 +79,48 @@ static void remove_alias(const char *entry)
 		(void)unlink(alias_path(entry));
 }
 
-/* Discard the entry if it is from before its user's removal. The lock keeps another launcher from
- * replacing it between the test and the renaming. Returns 0 or an errno value. */
-static int discard_if_removed(const char *root, const char *entry, int64_t removal_ms)
+/* What becomes of an entry, given the latest removal of its user's name that the cluster knows.
+ *
+ * An entry from before that removal is discarded. But if it was created after a removal that a
+ * restore has lost, it belongs to a holder of the name whom the cluster does not know. It is then
+ * withheld: nobody may read it, and no removal was meant for it. */
+enum fate { FATE_KEEP, FATE_WITHHOLD, FATE_DISCARD };
+
+typedef enum fate fate_fn(const char *entry, int64_t removal_ms);
+
+/* Only the sweep is told of earlier removals. It discards what this withholds needlessly. */
+static enum fate fate_at_start(const char *entry, int64_t removal_ms)
+{
+	const int64_t created_after_ms = home_entry_recent_removal(entry);
+
+	if (created_after_ms != 0 && created_after_ms != removal_ms)
+		return FATE_WITHHOLD;
+	return home_entry_predates(entry, removal_ms) ? FATE_DISCARD : FATE_KEEP;
+}
+
+/* The lock keeps another launcher from replacing the entry between the test and the renaming.
+ * Returns 0 or an errno value. */
+static int apply_fate(const char *root, const char *entry, int64_t removal_ms, fate_fn *find_fate)
 {
 	char discarded[PATH_MAX];
+	enum fate fate;
 	int error = 0;
 	int fd;
 
-	if (!home_entry_predates(entry, removal_ms))
+	if (find_fate(entry, removal_ms) == FATE_KEEP)
 		return 0;
 	fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)
 		return errno;
-	if (flock(fd, LOCK_EX) != 0) {
+	if (flock(fd, LOCK_EX) != 0)
 		error = errno;
-	} else if (home_entry_predates(entry, removal_ms)) {
+	fate = error == 0 ? find_fate(entry, removal_ms) : FATE_KEEP;
+	if (fate != FATE_KEEP)
 		remove_alias(entry);
+	if (fate == FATE_WITHHOLD)
+		error = home_entry_withhold(entry);
+	else if (fate == FATE_DISCARD)
 		error = home_entry_discard(entry, discarded);
-	}
 	(void)close(fd);
 	return error;
 }
@@ -181,9 +204,9 @@ struct private_dirs home_open(const struct sandbox_policy *policy)
 	if (root == NULL)
 		launcher_fail("cannot resolve %s: %s", policy->homes, strerror(errno));
 	dirs.entry = launcher_format("%s/%s", root, policy->home_id);
-	error = discard_if_removed(root, dirs.entry, (int64_t)policy->removal_ms);
+	error = apply_fate(root, dirs.entry, (int64_t)policy->removal_ms, fate_at_start);
 	if (error != 0)
-		launcher_fail("cannot discard the removed user's home %s: %s", dirs.entry,
+		launcher_fail("cannot move another user's home %s away: %s", dirs.entry,
 		              strerror(error));
 	if (home_entry_is_over_quota(dirs.entry))
 		launcher_fail("the home %s is over its disk quota: free some space, or delete it "
@@ -308,8 +331,8 @@ static struct string_list list_entries(const char *root)
 	return entries;
 }
 
-/* Fill the table of hsearch(3) with the times of removals, as text, by owner. A line that was cut
- * off is ignored. */
+/* Fill the table of hsearch(3) with the times of removals, as text: the latest under OWNER, and
+ * each under OWNER@TIME. A line that was cut off is ignored. */
 static void read_removals(void)
 {
 	struct string_list lines = {0};
@@ -329,6 +352,28 @@ static void read_removals(void)
 	}
 }
 
+static bool follows_known_removal(const char *entry)
+{
+	char removal[HOME_FACT_SIZE];
+	char owner[HOME_FACT_SIZE];
+
+	return home_fact_read(entry, HOME_FACT_OWNER, owner) == 0 &&
+	       home_fact_read(entry, HOME_FACT_REMOVAL, removal) == 0 &&
+	       hsearch((ENTRY){.key = launcher_format("%s@%s", owner, removal)}, FIND) != NULL;
+}
+
+/* A node also sweeps while it catches up, so a later removal than it knows proves nothing. */
+static enum fate fate_in_sweep(const char *entry, int64_t removal_ms)
+{
+	if (!home_entry_predates(entry, removal_ms))
+		return FATE_KEEP;
+	if (follows_known_removal(entry))
+		return FATE_DISCARD;
+	if (text_starts_with(basename(entry), HOME_WITHHELD_PREFIX))
+		return FATE_KEEP;
+	return home_entry_recent_removal(entry) != 0 ? FATE_WITHHOLD : FATE_DISCARD;
+}
+
 static void discard_entries_of_removed_users(const char *root)
 {
 	const struct string_list entries = list_entries(root);
@@ -345,7 +390,7 @@ static void discard_entries_of_removed_users(const char *root)
 		removal = hsearch((ENTRY){.key = owner}, FIND);
 		if (removal == NULL)
 			continue;
-		error = discard_if_removed(root, entry, strtoll(removal->data, NULL, 10));
+		error = apply_fate(root, entry, strtoll(removal->data, NULL, 10), fate_in_sweep);
 		if (error != 0)
 			(void)fprintf(stderr,
 			              "sandbox: cannot delete the removed user's home %s: %s; "

@@ -10,6 +10,7 @@
 #include <sys/param.h>
 #include <sys/random.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "lib/base/text.h"
@@ -135,6 +136,16 @@ bool home_entry_predates(const char *entry, int64_t removal_ms)
 		return strtoll(value, NULL, 10) < removal_ms;
 	return error == ENOENT && lstat(join(entry, HOME_FACT_OWNER, path), &owner) == 0 &&
 	       to_ms(owner.st_mtim) < removal_ms;
+}
+
+int64_t home_entry_recent_removal(const char *entry)
+{
+	char value[HOME_FACT_SIZE];
+	int64_t removal_ms;
+
+	(void)home_fact_read(entry, HOME_FACT_REMOVAL, value);
+	removal_ms = strtoll(value, NULL, 10);
+	return removal_ms > (int64_t)time(NULL) * 1000 - HOME_REMOVAL_KNOWN_MS ? removal_ms : 0;
 }
 
 bool home_entry_is_over_quota(const char *entry)
@@ -347,16 +358,27 @@ void home_entry_clear_caches(const char *entry)
 }
 
 /* This needs no new inode, so it works on a full disk. */
-int home_entry_discard(const char *entry, char ret[PATH_MAX])
+static int rename_entry(const char *entry, const char *prefix, char ret[PATH_MAX])
 {
 	const int parent_len = (int)(basename(entry) - entry);
 	uint64_t number;
 
 	if (getrandom(&number, sizeof number, 0) != (ssize_t)sizeof number)
 		return errno;
-	(void)snprintf(ret, PATH_MAX, "%.*s" HOME_DISCARDED_PREFIX "%" PRIx64, parent_len, entry,
-	               number);
+	(void)snprintf(ret, PATH_MAX, "%.*s%s%012" PRIx64, parent_len, entry, prefix, number >> 16);
 	return rename(entry, ret) == 0 ? 0 : errno;
+}
+
+int home_entry_discard(const char *entry, char ret[PATH_MAX])
+{
+	return rename_entry(entry, HOME_DISCARDED_PREFIX, ret);
+}
+
+int home_entry_withhold(const char *entry)
+{
+	char path[PATH_MAX];
+
+	return rename_entry(entry, HOME_WITHHELD_PREFIX, path);
 }
 
 int home_entry_delete(const char *entry)

@@ -31,6 +31,11 @@
 
 /* How the name of a discarded entry begins. */
 #define HOME_DISCARDED_PREFIX "removed-"
+/* How the name of a withheld entry begins. It remains an ID for `erlmcp-admin home`. */
+#define HOME_WITHHELD_PREFIX "000000000000"
+
+/* A cluster knows of a removal for at least this long, unless a restore or recovery loses it. */
+#define HOME_REMOVAL_KNOWN_MS (364 * 86400000LL)
 
 /* A file beside the entries, whose only line is the SANDBOX_ORIGIN. */
 #define HOME_ORIGIN_FILE ".origin"
@@ -73,6 +78,10 @@ bool home_entry_has_user(const char *entry);
  * Returns false if that is 0, and on any error. */
 bool home_entry_predates(const char *entry, int64_t removal_ms);
 
+/* Return the entry's HOME_FACT_REMOVAL if it is less than HOME_REMOVAL_KNOWN_MS old, or else 0. If
+ * the cluster does not know of that removal, it does not know the entry's user either. */
+int64_t home_entry_recent_removal(const char *entry);
+
 /* Return whether no process may start in the entry, because its owner is over the disk quota. */
 bool home_entry_is_over_quota(const char *entry);
 /* Change that. It is kept in the entry's mode, so it works on a full disk. */
@@ -93,6 +102,10 @@ void home_entry_clear_caches(const char *entry);
 /* Give the entry a name that begins with HOME_DISCARDED_PREFIX, and write its path to ret. No new
  * process can use it then, and the next sweep deletes it. Returns 0 or an errno value. */
 int home_entry_discard(const char *entry, char ret[PATH_MAX]);
+
+/* Give the entry a name that begins with HOME_WITHHELD_PREFIX. No new process can use it then, but
+ * its files are kept. Returns 0 or an errno value. */
+int home_entry_withhold(const char *entry);
 
 /* Delete a whole entry. Returns 0 or an errno value; the facts remain if any files do. */
 int home_entry_delete(const char *entry);

@@ -821,6 +821,7 @@ TEST(unknown_setting_is_an_error)
 {
 	struct config_fixture cases[] = {
 	    {.environment = {mutable_copy("ERLMCP_MCP_RULE_FILE=a")}},
+	    {.environment = {mutable_copy("ERLMCP_MCP_RULES=a")}},
 	    {.vm_args = "-env ERLMCP_MCP_RULE_FILE a"},
 	    {.vm_args = "-erlmcp mcp_rule_file a"},
 	    {.sys_config = "[{erlmcp,[{mcp_rule_file,a}]}]."},
@@ -829,11 +830,14 @@ TEST(unknown_setting_is_an_error)
 	    {.environment = {mutable_copy("ERLMCP_A_NAME_THAT_IS_LONGER_THAN_THAT_OF_ANY_SETTING_"
 	                                  "AND_THAN_64_BYTES=1")}},
 	};
-	static const char *const expected[] = {
-	    "did you mean ERLMCP_MCP_RULES_FILE?", "did you mean ERLMCP_MCP_RULES_FILE?",
-	    "did you mean mcp_rules_file?",        "did you mean mcp_rules_file?",
-	    "did you mean ERLMCP_HTTP_PORT?",      "unknown environment variable ERLMCP_PORTS",
-	    "64_BYTES; remove or rename it"};
+	static const char *const expected[] = {"did you mean ERLMCP_MCP_RULES_FILE?",
+	                                       "did you mean ERLMCP_MCP_RULES_FILE?",
+	                                       "did you mean ERLMCP_MCP_RULES_FILE?",
+	                                       "did you mean mcp_rules_file?",
+	                                       "did you mean mcp_rules_file?",
+	                                       "did you mean ERLMCP_HTTP_PORT?",
+	                                       "unknown environment variable ERLMCP_PORTS",
+	                                       "64_BYTES; remove or rename it"};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		assert_int_equal(load(&cases[i]), ST_INVALID);

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "lib/base/user_name.h"
 #include "node/feature/audit/query.h"
 #include "upstream/process/disk_quota.h"
@@ -109,6 +110,8 @@ static void add_status(json_t *home, const char *directory, const char *entry)
 		status = "set aside";
 	if (home_entry_is_over_quota(entry))
 		status = "over quota";
+	if (text_starts_with(json_get_str(home, "id"), HOME_WITHHELD_PREFIX))
+		status = "withheld";
 	(void)json_object_set_new(home, "status", json_string(status));
 	if (original.rank != 0)
 		(void)json_object_set_new(home, "original_node", json_string(original.node));

@@ -83,22 +83,26 @@ static void plan_block(struct offboarding *job, const char *name, json_t *accoun
 	free(text);
 }
 
-/* A node that is down must still learn of a removal whose block is about to be lifted. */
+/* A node that is down must still learn of a removal whose block is about to be lifted. Each
+ * removal has its own row, so that a node can tell which ones a restore has lost. */
 static void plan_lasting_removal(struct offboarding *job, const struct table_row *block)
 {
 	json_auto_t *principals = block_removed_principals(block);
 	json_auto_t *record = json_parse(block->value);
 	char owner[HOME_OWNER_SIZE];
+	char key[HOME_OWNER_SIZE + 32];
 	char value[64];
 
 	(void)snprintf(value, sizeof value, "{\"created_ms\":%lld}",
 	               json_get_int(record, "created_ms"));
 	for (size_t i = 0; i < json_array_size(principals); i++) {
 		upstream_home_owner(json_string_value(json_array_get(principals, i)), owner);
+		(void)snprintf(key, sizeof key, "%s%llx", owner,
+		               (unsigned long long)json_get_int(record, "created_ms"));
 		add_step(job, USER_BLOCKS,
 		         (struct table_request){.table = &removals_table,
 		                                .action = TABLE_PUT,
-		                                .key = owner,
+		                                .key = key,
 		                                .value = text_view(value),
 		                                .expires_ms = job->search.now_ms + REMOVAL_KEPT_MS,
 		                                .lifetime_ms = REMOVAL_KEPT_MS});
@@ -203,6 +207,13 @@ static void finish(struct offboarding *job, enum status st)
 		           st == ST_LIMIT ? job->limit : "repeat it on a serving node");
 	else if (job->action == OFFBOARDING_UNBLOCK)
 		buf_printf(&text, "user %s is not blocked", job->user);
+	else if (job->action == OFFBOARDING_REMOVE)
+		buf_printf(
+		    &text,
+		    DIRECTORY_UNKNOWN
+		    ". To delete the home directories of a user whom a restore has lost, run "
+		    "`erlmcp-admin user block --in-advance NAME` and then repeat this command",
+		    job->user);
 	else
 		buf_printf(&text,
 		           DIRECTORY_UNKNOWN
