@@ -97,14 +97,15 @@ static void wait_for_commit(struct gateway_call *call, int64_t elapsed_us)
  * result can come of a long wait for that.
  *
  * A read-only call can run again, and a fenced owner may have dropped it. It waits only until a
- * handoff would have arrived, or until the old process of a cluster-wide instance is gone. */
+ * handoff would have arrived. The claim does not move a cluster-wide instance: routing does, after
+ * a grace of its own. */
 static int64_t executor_grace_us(const struct gateway_call *call)
 {
-	const bool is_cluster_wide = gateway_call_is_cluster_wide(call);
-
 	if (call->retryable)
-		return is_cluster_wide ? INSTANCE_GRACE_US : HANDOFF_US;
-	return is_cluster_wide ? gateway_call_stall_limit_us(call) : gateway_call_grace_us(call);
+		return HANDOFF_US;
+	if (gateway_call_is_cluster_wide(call))
+		return gateway_call_stall_limit_us(call);
+	return gateway_call_grace_us(call);
 }
 
 /* The owner is alive, but has dropped the call or cannot commit its outcome. It is asked again on
