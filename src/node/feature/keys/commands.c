@@ -501,7 +501,8 @@ const struct cli_command key_commands[] = {
      .group = CLI_GROUP_USERS,
      .args = "NAME",
      .summary = "Block a user and delete their data",
-     .details = "Deletes their keys, clients, connections, secrets and servers' files, and stops their processes.",
+     .details = "Deletes their keys, clients, connections, secrets and servers' files, and stops "
+                "their processes.",
      .example = "alice",
      .min_args = 1,
      .max_args = 1,
