@@ -47,7 +47,13 @@ def visit(user, node):
 
 
 def notes(node):
-    return sorted(path.read_text() for path in pathlib.Path(node.data).glob("homes/*/*/notes"))
+    """Return the texts of all users' notes. The node may be moving or deleting a home meanwhile."""
+    while True:
+        try:
+            paths = pathlib.Path(node.data).glob("homes/*/*/notes")
+            return sorted(path.read_text() for path in paths)
+        except FileNotFoundError:
+            continue
 
 
 def homes(node, *arguments):
