@@ -168,6 +168,37 @@ def test_package():
         check_upgrade()
 
 
+@pytest.mark.parametrize(
+    "denied, expected", [("nothing", ["stop", "start"]), ("stop", []), ("start", [])]
+)
+def test_policy(tmp_path, denied, expected):
+    """an upgrade restarts a running node, also a disabled one, only if policy-rc.d allows all of that"""
+    programs = {
+        "policy-rc.d": f'[ "$2" != {denied} ] || exit 101',
+        "systemctl": """case $1 in
+            is-active) echo active ;;
+            is-enabled) echo disabled; exit 1 ;;
+            stop | start) echo "$1" >>actions ;;
+            esac""",
+    }
+    for name, script in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / name).chmod(0o755)
+    (tmp_path / "systemd/system").mkdir(parents=True)
+    (tmp_path / "actions").touch()
+    # After an aborted upgrade, postinst only starts the node.
+    for name, action in ("prerm", "upgrade"), ("postinst", "abort-upgrade"):
+        with open(os.path.join(TOP, "deploy/debian", name), encoding="utf-8") as file:
+            script = file.read().replace("/run/", "./").replace("/usr/sbin/", "./")
+        subprocess.run(
+            ["sh", "-c", script, name, action, "0.99.0"],
+            cwd=tmp_path,
+            env={"PATH": f"{tmp_path}:/usr/bin:/bin"},
+            check=True,
+        )
+    assert (tmp_path / "actions").read_text().split() == expected
+
+
 def test_install_over_older_version():
     """`make install` keeps the settings in etc/"""
     with tempfile.TemporaryDirectory(prefix="erlmcp-install-") as root:
