@@ -2,6 +2,7 @@
 # Writes or maintains a deployment. `erlmcp init` runs this, with the servers file on standard input:
 #
 #     init-deployment.sh PROGRAM_DIRECTORY DIRECTORY [--name NAME] [--remove HOST]... [HOST...]
+#     init-deployment.sh PROGRAM_DIRECTORY DIRECTORY --restore BACKUP
 #
 #   HOST/         a node's settings, certificates, secrets key, servers and rules
 #   haproxy/      the load balancer's configuration and certificate
@@ -9,6 +10,7 @@
 #   erlmcp-hosts  the names of the nodes; it also makes the sandbox hide the whole directory
 #   steps.txt     what each run has told the operator to do
 #   .systemd      exists if each host runs the node and HAProxy as services
+#   .removed/     the directories of removed hosts
 #   .changed      the changed files that the operator has not been told about yet
 #
 # Directories appear by renaming, and erlmcp-hosts is updated last, so that an interrupted run can be
@@ -63,15 +65,19 @@ read_setting() { sed -n "s/^[[:space:]]*$2=//p" "$dir/$1/erlmcp.env" | tail -n 1
 
 # --- Planning -------------------------------------------------------------------------------------
 
-# Set dir, public_name, and the lists added_hosts and removed_hosts.
+# Set dir, public_name, backup, and the lists added_hosts and removed_hosts.
 parse_arguments() {
-	dir='' public_name='' added_hosts='' removed_hosts=''
+	dir='' public_name='' backup='' added_hosts='' removed_hosts=''
 	while [ $# -gt 0 ]; do
 		case $1 in
 		--name)
 			shift
 			public_name=$(lowercase "$1")
 			check_host "$public_name"
+			;;
+		--restore)
+			shift
+			backup=$(realpath -m -- "$1")
 			;;
 		--remove)
 			shift
@@ -172,6 +178,13 @@ plan_additions() {
 		[ "$(is_loopback "$host" && echo y)" = "$(is_loopback "$first" && echo y)" ] ||
 			fail 64 "other hosts cannot reach a node on a loopback address; use only loopback addresses, or none"
 	done
+}
+
+check_restore() {
+	[ -n "$old_nodes" ] || fail 64 "a restore needs the deployment's directory, which has the backup's keys"
+	[ -z "$new_nodes$removed_nodes" ] || fail 64 "restore onto the old hosts' names first, and then add or remove hosts"
+	case $backup in *[[:cntrl:]\']*) fail 64 "the backup's path must have no single quotes or control characters" ;; esac
+	"$bin/erlmcp-admin" backup verify "$backup"
 }
 
 # Print the directory of an existing node, from which a new one takes its secrets and settings.
@@ -340,7 +353,10 @@ write_node() {
 		write_first_files
 	else
 		# The servers and rules may be outdated, but a new node serves only those in force.
-		cp "$model/secrets.key" "$model/servers.json" "$model/rules.json" .new/
+		cp -p "$model/secrets.key" .new/
+		# Certificates and their keys are a host's own. Other files, such as tokens, are for all.
+		find -L "$model" -maxdepth 1 -type f ! -name '*.pem' ! -name '*.key' ! -name 'erlmcp.env*' \
+			-exec cp -p -t .new {} +
 		grep -Ev '^[[:space:]]*ERLMCP_(NODE_NAME|JOIN|QUORUM_SIZE|HTTP_INTERFACE|DIST_INTERFACE)=' \
 			"$model/erlmcp.env" >.new/erlmcp.env
 	fi
@@ -481,11 +497,23 @@ update_balancer() {
 
 # Only a running member knows the voters. ERLMCP_JOIN turns off the advice that counts seeds instead.
 validate() {
+	elsewhere=--elsewhere
+	! is_loopback "$1" || elsewhere=
 	if [ "$(count "$nodes")" -gt 1 ]; then
-		ERLMCP_JOIN=voter "$bin/erlmcp" --dir "$dir/$1" validate
+		ERLMCP_JOIN=voter "$bin/erlmcp" --dir "$dir/$1" validate $elsewhere
 	else
-		"$bin/erlmcp" --dir "$dir/$1" validate
+		"$bin/erlmcp" --dir "$dir/$1" validate $elsewhere
 	fi
+}
+
+# Without systemd, a node may still be running in its directory.
+put_away_removed_hosts() {
+	uses_systemd || return 0
+	for host in $(hosts_of "$removed_nodes"); do
+		[ -e "$host" ] || continue
+		mkdir -p .removed
+		mv -T "$host" "$(mktemp -d ".removed/$host.XXXX")"
+	done
 }
 
 command -v openssl >/dev/null || fail 1 "cannot create certificates without the openssl program; install it"
@@ -496,6 +524,7 @@ old_nodes=
 plan_removals
 plan_additions
 plan_url
+[ -z "$backup" ] || check_restore
 
 mkdir -p "$dir"
 cd "$dir"
@@ -533,8 +562,9 @@ for host in $(find_model) $(hosts_of "$new_nodes"); do
 	[ "$status" != 0 ] || validate "$host" >/dev/null 2>&1 || validate "$host" >&2 || status=$?
 done
 [ "$status" = 0 ] || warn "fix these errors in each node's directory before you continue"
-if [ -z "$new_nodes$removed_nodes" ] && [ ! -e .changed ]; then
+if [ -z "$new_nodes$removed_nodes$backup" ] && [ ! -e .changed ]; then
 	echo "Nothing needs to change. If a host has missed an earlier change, see $dir/steps.txt."
+	print_chores
 	exit "$status"
 fi
 steps=$(print_steps)
@@ -542,5 +572,6 @@ printf '\n=== %s\n%s\n' "$(date -u '+%F %R UTC')" "$steps" >>steps.txt
 echo "$nodes" | tr ' ' '\n' >erlmcp-hosts.new
 mv erlmcp-hosts.new erlmcp-hosts
 rm -f .changed
+put_away_removed_hosts
 printf '\n%s\n' "$steps"
 exit "$status"

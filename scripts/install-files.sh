@@ -53,7 +53,8 @@ check_file() {
 # install_file FILE GROUP MODE
 install_file() {
 	target=$(destination "$1")
-	install -D -g "$2" -m "$3" "$1" "$target.new"
+	# By its time, a restored node tells an old servers or rules file from an edited one.
+	install -D -p -g "$2" -m "$3" "$1" "$target.new"
 	sync "$target.new"
 	mv "$target.new" "$target"
 	{

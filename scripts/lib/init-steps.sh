@@ -42,7 +42,8 @@ print_new_hosts() {
 	if uses_systemd; then
 		balancer=
 		[ ! -d haproxy ] || balancer=' haproxy'
-		echo "Install and start the services. Each new host needs the packages erlmcp and haproxy:"
+		echo "Install and start the services. Each new host needs the packages erlmcp and haproxy,"
+		echo "and the programs that your servers use:"
 		for host in $(hosts_of "$new_nodes"); do
 			print_copy "$host" "$host$balancer"
 			echo "  ssh $host sudo systemctl enable --now erlmcp erlmcp-backup.timer$balancer"
@@ -56,12 +57,16 @@ print_new_hosts() {
 }
 
 # Only master-worker mode (-W) keeps the connections and the internal socket during a reload.
-print_own_balancer() {
+balancer_command() {
 	# An ordinary user's PATH on Debian lacks /usr/sbin.
 	haproxy=haproxy
 	command -v haproxy >/dev/null || haproxy=/usr/sbin/haproxy
+	echo "$haproxy -W -D -f $(quote "$dir/haproxy/haproxy.cfg") -p $(quote "$dir/haproxy/haproxy.pid")"
+}
+
+print_own_balancer() {
 	pid_file=$(quote "$dir/haproxy/haproxy.pid")
-	start="$haproxy -W -D -f $(quote "$dir/haproxy/haproxy.cfg") -p $pid_file"
+	start=$(balancer_command)
 	if [ -z "$old_nodes" ]; then
 		echo "  $start"
 		return
@@ -102,11 +107,17 @@ print_redirection() {
 }
 
 print_removals() {
-	echo "Remove the members, whether or not they still run:"
+	# A new node agrees only once it has joined.
+	asked=$(hosts_of "${new_nodes:-$nodes}" | cut -d ' ' -f 1)
+	echo "Remove the members, whether or not they still run. This waits until the cluster can spare each:"
 	for node in $removed_nodes; do
-		echo "  $(admin_command "$first" "$MAY_STOP $node") &&"
-		echo "    $(admin_command "$first" "cluster leave $node") &&"
-		echo "    rm -r $(quote "$dir/${node#*@}")"
+		leave=$(admin_command "$asked" "cluster leave --when-safe $node")
+		if uses_systemd; then
+			echo "  $leave"
+		else
+			echo "  $leave &&"
+			echo "    rm -r $(quote "$dir/${node#*@}")"
+		fi
 	done
 	if uses_systemd; then
 		echo "On a removed host that still runs, run: sudo systemctl disable --now erlmcp erlmcp-backup.timer haproxy"
@@ -114,8 +125,8 @@ print_removals() {
 	is_loopback "$first" || echo "Erase its disk, which has the cluster's secrets, before you use it again."
 }
 
-# A node reads its settings only when it starts. New seeds can wait, but a cluster whose nodes trust
-# different proxies raises an alarm, and an unwatched certificate expires without one.
+# A node reloads the trusted proxies, and needs new seeds only when it starts, or has none yet. Other
+# settings need a restart: an unwatched certificate expires without an alarm.
 print_restarts() {
 	has_changed "$first/erlmcp.env" || return 0
 	if is_first_growth; then
@@ -123,17 +134,59 @@ print_restarts() {
 		new_node=$(echo "$new_nodes" | cut -d ' ' -f 2)
 		echo "Restart $first once it sees a new node. That interrupts service for a few seconds:"
 		echo "  $(admin_command "$first" "may-stop --wait 60 $new_node") && $(restart_command "$first")"
+	elif [ -n "$new_nodes$removed_nodes" ]; then
+		echo "The other nodes need no restart."
 	elif [ "$(count "$nodes")" -lt 3 ]; then
 		echo "Do not restart a node for its new erlmcp.env yet: with fewer than three, that stops the cluster."
-	elif uses_systemd || [ -z "$new_nodes$removed_nodes" ]; then
+	else
 		echo "Restart the existing nodes in this order. may-stop waits until the cluster can spare each:"
 		for host in $(hosts_of "$kept_nodes"); do
 			echo "  $(admin_command "$host" "$MAY_STOP") &&"
 			echo "    $(restart_command "$host")"
 		done
-	else
-		echo "The other nodes need no restart. They read their updated erlmcp.env at their next one."
 	fi
+}
+
+start_command() {
+	if uses_systemd; then
+		echo "ssh $1 sudo systemctl enable --now erlmcp erlmcp-backup.timer"
+	else
+		local_command erlmcp "$1" start
+	fi
+}
+
+# HAProxy's files come last, because installing them starts it.
+print_restore() {
+	echo "These steps are for hosts without data. On any other, first stop HAProxy and the node, and"
+	echo "empty the data directory (doc/operations/backups.md)."
+	if uses_systemd; then
+		echo "Copy the nodes' files. Each host needs the packages erlmcp and haproxy, and the programs"
+		echo "that your servers use:"
+		for host in $(hosts_of "$nodes"); do print_copy "$host" "$host"; done
+	fi
+	echo "Restore on one host, and start all nodes. The others rejoin by themselves:"
+	echo "  $(admin_command "$first" "restore -") <$(quote "$backup")"
+	for host in $(hosts_of "$nodes"); do echo "  $(start_command "$host")"; done
+	echo "Make the API keys work again. Add --except ID,USER,... for those that you revoked after the backup:"
+	echo "  $(admin_command "$first" "key reinstate")"
+	echo "Repeat any blocks and changes of the rules that came after the backup. Only then let clients in:"
+	if [ ! -d haproxy ]; then
+		echo "start your load balancer."
+	elif uses_systemd; then
+		for host in $(hosts_of "$nodes"); do print_copy "$host" haproxy; done
+	else
+		echo "  $(balancer_command)"
+	fi
+}
+
+# These lines are not indented, because they are not steps to follow now.
+print_chores() {
+	set_secret="$(admin_command "$first" "secret set NAME") <TOKEN_FILE"
+	echo "When you need to:"
+	echo "- store or rotate a server's token, which its entry names as \${secret:NAME}: $set_secret"
+	echo "- add or change servers: $(admin_command "$first" "apply --servers -") <SERVERS_FILE"
+	echo "- replace a dead host: erlmcp init $(quote "$dir") --remove OLD_HOST NEW_HOST"
+	echo "- restore after all disks are lost: erlmcp init $(quote "$dir") --restore BACKUP_FILE"
 }
 
 print_connection() {
@@ -167,6 +220,10 @@ print_notes_for_new_hosts() {
 }
 
 print_steps() {
+	if [ -n "$backup" ]; then
+		print_restore
+		return
+	fi
 	[ -z "$removed_nodes" ] || is_loopback "$first" || print_redirection
 	[ -z "$new_nodes" ] || print_new_hosts
 	if is_first_growth; then
@@ -185,4 +242,5 @@ print_steps() {
 	fi
 	[ -n "$old_nodes" ] || print_connection
 	[ -z "$new_nodes" ] || print_notes_for_new_hosts
+	[ -n "$old_nodes" ] || print_chores
 }

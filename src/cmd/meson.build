@@ -23,7 +23,8 @@ erlmcp_exe = executable('erlmcp', erlmcp_src, hold_point_src, c_args: hold_point
 admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/mtu.c',
   'admin/doctor/net.c', 'admin/drain.c',
   'admin/explain.c', 'admin/may_stop.c', 'admin/members.c', 'admin/metrics.c',
-  'admin/recover.c', 'admin/resolve.c', 'admin/sync.c',
+  'admin/backup.c', 'admin/offline.c', 'admin/recover.c', 'admin/resolve.c', 'admin/restore.c',
+  'admin/sync.c',
   'admin/timeline/clock.c', 'admin/timeline/downtime.c', 'admin/timeline/incident.c',
   'admin/timeline/order.c', 'admin/timeline/print.c',
   'admin/timeline/timeline.c', 'admin/upstreams.c', 'admin/logs.c')

@@ -47,7 +47,7 @@ static const struct config_key core_keys[] = {
 	  .help = "Time after which a voter that no member can reach is replaced by a standby (a non-voting member; see `erlmcp-admin cluster join`), if there is one. The replaced voter becomes a standby when it returns. The default is longer than a process restart but shorter than most reboots. 0 disables automatic replacement." },
 	{ .name = "join", .type = CONFIG_ENUM, .offset = FIELD(join), .choices = join_modes,
 	  .default_value = "no", .env = "ERLMCP_JOIN",
-	  .help = "What a node without data does when it finds a cluster through seed_nodes. no: wait for `erlmcp-admin cluster join`. standby or voter: request to join in that role, and never bootstrap a new cluster. Ignored once the node is a member." },
+	  .help = "What a node without data does when it finds a cluster through seed_nodes. no: wait for `erlmcp-admin cluster join`, unless that cluster was recovered or restored, still lacks voters, and has this node as a seed. standby or voter: request to join in that role, and never bootstrap a new cluster. Ignored once the node is a member." },
 	{ .name = "damaged_log", .type = CONFIG_ENUM, .offset = FIELD(damaged_log),
 	  .choices = damage_policies, .default_value = "rejoin", .env = "ERLMCP_DAMAGED_LOG",
 	  .help = "What a node does when its log, snapshot or state is corrupt on disk. It never votes based on corrupt data. rejoin: move the corrupt files aside within the data directory and wait to be readmitted as a new incarnation, without bootstrapping a cluster. stop: exit with code 74. The node always exits on a disk failure, a missing log, or corruption in a single-node cluster." },

@@ -50,12 +50,23 @@ static uint16_t fingerprint(const struct config_key *key, const char *secret)
 	return (uint16_t)(bits[0] << 8 | bits[1]);
 }
 
+uint32_t config_digest_list(const char *text)
+{
+	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
+	uint32_t sum = 0;
+
+	for (; text != NULL && *text != '\0'; text += strspn(text, ", ")) {
+		(void)EVP_Digest(text, strcspn(text, ","), hash, NULL, EVP_sha256(), NULL);
+		sum += 1U + (uint32_t)(hash[0] << 16 | hash[1] << 8 | hash[2]);
+		text += strcspn(text, ",");
+	}
+	return sum;
+}
+
 uint32_t config_digest(const struct node_config *values, const char *name)
 {
 	const struct config_key *key = &config_keys[config_find_key(name, strlen(name))];
 	const char *text = (const char *)values + key->offset;
-	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
-	uint32_t sum = 0;
 	AUTO_BUF b = buf_with_limit(CONFIG_TEXT_MAX);
 
 	if (key->secret)
@@ -64,12 +75,7 @@ uint32_t config_digest(const struct node_config *values, const char *name)
 		config_format(key, values, &b);
 		text = buf_text(&b);
 	}
-	for (; text != NULL && *text != '\0'; text += strspn(text, ", ")) {
-		(void)EVP_Digest(text, strcspn(text, ","), hash, NULL, EVP_sha256(), NULL);
-		sum += 1U + (uint32_t)(hash[0] << 16 | hash[1] << 8 | hash[2]);
-		text += strcspn(text, ",");
-	}
-	return sum;
+	return config_digest_list(text);
 }
 
 static void append_value(const struct config_key *key, const struct config *c, struct buf *b)

@@ -16,6 +16,8 @@ void config_to_cluster_config(const struct node_config *from, struct cluster_con
  * for an empty value, and ignores the order of a comma-separated list. That of a secret is slow to
  * compute, and too short to confirm a guess. */
 uint32_t config_digest(const struct node_config *values, const char *name);
+/* Return what config_digest() would for a setting that is not secret and has this text. */
+uint32_t config_digest_list(const char *text);
 
 struct buf;
 

@@ -61,7 +61,7 @@ def test_three_become_five():
 def test_leave(cluster):
     """a removed member exits and stays removed, and the two remaining voters raise an alarm"""
     departed = cluster.follower()
-    output = cluster.expect_success(cluster.leader(), "leave", departed.name)
+    output = cluster.expect_success(cluster.leader(), "leave", departed.name, "--when-safe")
     premise(f"after the removal of {departed.name}: 2 of 2 up, quorum is 2" in output, output)
     assert "WARNING: a cluster with two voters" in output, output
     assert departed.wait_exit() == 77
@@ -82,6 +82,11 @@ def test_leave(cluster):
     # Neither its old data nor its presence in the seed lists restores its membership.
     departed.start()
     assert departed.wait_exit() == 77
+    started = departed.shell(
+        cluster.program("erlmcp"), "start", ERLMCP_LOG_DIR=f"{cluster.directory}/departed-log"
+    )
+    assert started.returncode == 1
+    assert "removed from the cluster" in started.stderr
     assert cluster.roles(rest[0])[0] == sorted(n.host for n in rest)
     cluster.expect_rejection(
         rest[0], "ERLMCP_QUORUM_SIZE=3 requires more voters", "leave", rest[0].name

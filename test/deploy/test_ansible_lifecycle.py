@@ -53,14 +53,11 @@ class Lifecycle(BusyDeployment):
             self.play("-e", "erlmcp_bootstrap=true", fails="RB-007")
             self.hosts.ssh(1, "test ! -e /etc/erlmcp/erlmcp.env")
         self.play("-e", "erlmcp_await_restore=true")
-        self.hosts.ssh(
-            2,
-            f"echo '{backup}' | base64 -d >FILE\n"
-            "sudo install -o erlmcp -m 600 FILE /var/tmp/erlmcp.backup\n"
-            "sudo -u erlmcp erlmcp-admin restore /var/tmp/erlmcp.backup && sudo systemctl start erlmcp",
-        )
-        self.play()
+        self.hosts.ssh(2, f"echo '{backup}' | base64 -d | erlmcp-admin restore -")
+        self.on_all("systemctl start erlmcp")
         self.hosts.ssh(2, "erlmcp-admin key reinstate")
+        self.on_all("! ss -Hltn sport = :443 | grep .")
+        self.play()
         with self.under_load():  # with the keys from before the loss
             self.cluster_id = self.check_one_cluster()
 

@@ -336,36 +336,28 @@ def check_package_restarts(site):
 
 
 def follow_backups(site):
+    pids = site.pids()
+    site.shell(guides.blocks("operations/draining.md", "sh", "Rolling restart")[0])
+    assert not set(pids) & set(site.pids())
+    site.wait_healthy()
+
     site.read_page(BACKUPS, "Scheduled backups", "sudo systemctl enable", "sudo systemctl start")
     site.read_page(BACKUPS, "Writing a backup to a file", "sudo erlmcp-admin backup")
     site.on(1, "erlmcp-admin backup verify $(sudo find /var/backups/erlmcp -type f | head -n 1)")
     cluster_id = site.check_one_cluster()
 
-    heading = "Restoring a backup"
-    site.shell(guides.blocks(BACKUPS, "sh", heading)[0])
+    site.shell("ssh node1 sudo cat /var/backups/monday.backup >monday.backup")
     (empty,) = guides.blocks("operations/recovery.md", "sh", "Emptying a data directory")
+    restore = guides.Transcript(VARIABLE)
+    script = restore.excerpt(BACKUPS, "Restoring a backup", "ssh node1 sudo", "ssh node1 sudo")
+    script = script.replace("20261231T070124Z-bc61f4fea181df9d.backup", "monday.backup")
     for number in site.hosts.machines:
-        site.on(number, empty)
-    as_service = "sudo -u erlmcp erlmcp-admin restore /var/backups/monday.backup"
-    site.on(1, "sudo chown root /var/backups/monday.backup")
-    assert "sudo install -o erlmcp" in site.fails(1, as_service)
-    site.read_page(
-        BACKUPS,
-        heading,
-        "sudo install",
-        "sudo -u erlmcp erlmcp-admin restore",
-        edits=[("20261231T070124Z-bc61f4fea181df9d.backup", "/var/backups/monday.backup")],
-    )
-    wait_until(lambda: site.status(1).get("serving"), STEP_MAX_S, "the restored node serves")
+        site.on(number, f"sudo systemctl stop haproxy erlmcp\n{empty}")
+        if number == 1:
+            refusal = site.fails(1, "sudo erlmcp-admin restore /var/backups/monday.backup")
+            assert "erlmcp@node2 runs as a member" in refusal
+    restore.check(site.shell(script))
     site.on(1, "sudo erlmcp-admin key reinstate")
-    for number in 2, 3:
-        site.on(number, "sudo systemctl start erlmcp")
-        join = f"erlmcp-admin cluster join erlmcp@node{number} && echo joined"
-        wait_until(lambda join=join: "joined" in site.on(1, join, check=False), STEP_MAX_S)
-    # The alarm's advice, for first day's files that are older than the whole history.
-    for part in "servers", "rules":
-        text = shlex.quote(site.on(1, f"erlmcp-admin show --no-base --{part} 2>/dev/null"))
-        site.on_all(f"printf %s {text} >/etc/erlmcp/{part}.json")
     site.wait_healthy()
     site.on_all("systemctl start haproxy")
     assert site.check_one_cluster() != cluster_id

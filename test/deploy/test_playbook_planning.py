@@ -283,7 +283,7 @@ SHOW_FILES = """
 """
 
 
-def plan_with_facts(tmp_path, hostile_module, reported, **environment):
+def plan_with_facts(tmp_path, hostile_module, reported, more_tasks="", **environment):
     """Run the role's plan, in which one module returns the facts `reported`. Returns the output."""
     if not shutil.which("ansible-playbook"):
         pytest.skip("not installed: ansible-playbook")
@@ -291,7 +291,7 @@ def plan_with_facts(tmp_path, hostile_module, reported, **environment):
     shutil.copytree(site / "example", site, dirs_exist_ok=True)
     (tmp_path / "scripts").symlink_to(pathlib.Path(TOP, "scripts"))
     (site / "inventory.yml").write_text(DERIVED_NAMES)
-    (site / "show.yml").write_text(SHOW_FILES)
+    (site / "show.yml").write_text(SHOW_FILES + more_tasks)
     with tarfile.open(site / "erlmcp.tar", "w") as package:
         package.addfile(tarfile.TarInfo("erlmcp-1.0.0/install.sh"))
     for module in "erlmcp_inspect", "erlmcp_compare":
@@ -344,3 +344,18 @@ def test_facts_must_not_become_variables(tmp_path):
     output = plan_with_facts(tmp_path, "erlmcp_inspect", {}, ANSIBLE_INJECT_FACT_VARS="1")
     assert "inject_facts_as_vars = false" in output
     assert "Inspect the hosts" not in output
+
+
+SHOW_CHECKSUMS = """
+    - debug: {msg: "{{ inventory_hostname }} has checksum {{ erlmcp_checksum }}"}
+      vars: {erlmcp_settings: "{{ item }}"}
+      loop: [{}, {ERLMCP_HTTP_TRUSTED_PROXIES: 192.0.2.9}, {ERLMCP_LOG_LEVEL: debug}]
+"""
+
+
+@pytest.mark.needs("third-party program")
+def test_new_proxies_need_no_restart(tmp_path):
+    output = plan_with_facts(tmp_path, "", {}, SHOW_CHECKSUMS)
+    plain, with_proxy, with_other_setting = re.findall(r"\ba has checksum (\w+)", output)
+    assert with_proxy == plain
+    assert with_other_setting != plain

@@ -55,6 +55,16 @@ SERVERS = {
 }
 
 
+def count_commands(steps):
+    """Return the number of commands for each host, apart from those that copy files there."""
+    return collections.Counter(
+        host
+        for step in steps
+        if not step.startswith("tar ")
+        for host in re.findall(r"ssh (\S+)", step)
+    )
+
+
 class Team(InitDeployment):
     def __init__(self, hosts, deb):
         super().__init__(hosts, deb)
@@ -182,8 +192,10 @@ class Team(InitDeployment):
         self.effects.update(
             self.hosts.run("cat", "disks/1/upper/srv/lab/effects.txt").stdout.split()
         )
+        pids = self.pids()[:2]
         self.follow(self.init("Replacing a dead host"))
         self.wait_healthy()
+        assert self.pids()[:2] == pids
         self.on_all("! grep node1 /etc/haproxy/haproxy.cfg /etc/erlmcp/erlmcp.env")
 
     def restore(self):
@@ -193,17 +205,18 @@ class Team(InitDeployment):
         )
         self.hosts.wipe(2, 3, 4)
         self.install_packages(2, 3, 4)
-        install, update_rules = guides.blocks(GUIDE, "sh", "Restoring a backup")
-        self.shell(install)
-        self.shell(
-            "ssh node2 sudo install -o erlmcp -m 600 /dev/stdin /var/tmp/erlmcp.backup <backup\n"
-            "ssh node2 sudo -u erlmcp erlmcp-admin restore /var/tmp/erlmcp.backup\n"
-            "for host in node2 node3 node4; do ssh $host sudo systemctl start erlmcp haproxy; done"
-        )
-        wait_until(lambda: self.status(2).get("serving"), STEP_MAX_S, "the restored node serves")
-        self.hosts.ssh(2, "erlmcp-admin key reinstate")
-        self.shell(update_rules)
+        steps = steps_in(self.shell("erlmcp init team --restore backup"))
+        assert count_commands(steps) == {"node2": 3, "node3": 1, "node4": 1}
+        self.follow(steps[:-3])
         self.wait_healthy()
+        self.on_all("! ss -Hltn sport = :443 | grep .")
+        self.follow(steps[-3:])
+        wait_until(self.is_ready, STEP_MAX_S, "the URL works")
+
+    def is_ready(self):
+        return "ready: ok" in self.shell(
+            f"curl -sS -m 60 --cacert ca.pem {URL}/readyz", check=False
+        )
 
     def hand_over(self):
         self.members.clear()
@@ -251,3 +264,64 @@ def test_first_years(tmp_path):
         with team.calling():
             team.hand_over()
         team.check_nothing_lost()
+
+
+def test_chores(tmp_path):
+    """the commands that init prints add servers, rotate a token, replace a host and restore"""
+    if reason := skip_reason():
+        pytest.skip(reason)
+    with SystemdHosts(3) as hosts:
+        team = Team(hosts, package(tmp_path))
+        team.install_packages(1, 2, 3)
+        team.point_name_at(2)
+        servers = {"demo": {**SERVER, "state": "shared"}}
+        team.write("mcp.json", {"mcpServers": servers})
+        printed = team.shell(
+            "erlmcp init team --config mcp.json --name mcp.example.com node1 node2 node3"
+        )
+        *steps, create_key = steps_in(printed)
+        team.follow(steps)
+        team.wait_healthy()
+        key = re.search(r"erlmcp_\S+", team.shell(create_key))[0]
+        shutil.copy(team.team / "ca/ca.pem", team.directory)
+        wait_until(team.is_ready, STEP_MAX_S, "the URL works")
+        set_secret, apply = re.findall(r"^- .*: (ssh .*)", printed, re.MULTILINE)
+
+        def set_token(token):
+            (team.directory / "TOKEN_FILE").write_text(token)
+            team.shell(set_secret.replace("NAME", "wiki"))
+
+        def check_token(token):
+            wait_until(
+                lambda: token in team.call(key, tool="wiki_token"), STEP_MAX_S, f"{token} is used"
+            )
+            team.wait_healthy()
+
+        # The server returns the reversed token, which is not redacted.
+        reverse = TOKEN_SERVER.replace('os.environ.get("TOKEN")', 'os.environ["TOKEN"][::-1]')
+        servers["wiki"] = {
+            "command": "python3",
+            "args": ["-c", reverse],
+            "env": {"TOKEN": "${secret:wiki}"},
+            "state": "shared",
+        }
+        servers["notes"] = servers["demo"]
+        team.write("SERVERS_FILE", {"mcpServers": servers})
+        pids = team.pids()
+        set_token("nekot-tsrif")
+        team.shell(apply)
+        check_token("first-token")
+        set_token("nekot-dnoces")
+        check_token("second-token")
+
+        hosts.boot(4)
+        team.install_packages(4)
+        hosts.power_off(1)
+        steps = steps_in(team.shell("erlmcp init team --remove node1 node4"))
+        assert count_commands(steps) == {"node4": 2}
+        team.follow(steps)
+        check_token("second-token")
+        assert team.pids()[:2] == pids[1:]
+
+        team.restore()
+        check_token("second-token")

@@ -53,6 +53,29 @@ def call(client, tool, node=0, **arguments):
     return response.getheader("X-Request-Id"), client.listen(node, response)
 
 
+def test_trusted_proxies_are_reloaded(tmp_path):
+    """a change in erlmcp.env needs no restart, and an invalid one keeps the list"""
+    settings = tmp_path / "erlmcp.env"
+    settings.touch(0o600)
+    with OneNode(ERLMCP_DIR=str(tmp_path)).serve("upstream") as lab:
+        (node,) = lab.nodes
+        client = RoamingClient(lab)
+        client.headers["X-Forwarded-For"] = "127.2.0.7"
+
+        def is_believed():
+            request_id, _ = call(client, "read", name="one")
+            return lab.wait_record(request_id=request_id)["address"] == "127.2.0.7"
+
+        assert not is_believed()
+        settings.write_text("ERLMCP_HTTP_TRUSTED_PROXIES=127.0.0.0/16,127.1.0.0/16\n")
+        wait_until(is_believed, 30, "the proxy is trusted")
+        settings.write_text("ERLMCP_HTTP_TRUSTED_PROXIES=nonsense\n")
+        wait_until(lambda: node.log.grep("Keeping the trusted proxies"), 30, "the list is refused")
+        assert is_believed()
+        settings.write_text("ERLMCP_HTTP_TRUSTED_PROXIES=192.0.2.1\n")
+        wait_until(lambda: not is_believed(), 30, "the proxy is no longer trusted")
+
+
 def test_records():
     """calls and denials get one line each, which clients cannot forge, without secrets, across rotation"""
     with OneNode(

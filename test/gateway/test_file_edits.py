@@ -236,6 +236,30 @@ def test_single_member_keeps_its_revision(command):
         lab.expect(2, "bob", "a")
 
 
+@pytest.mark.parametrize("written", ["before the backup", "before the restore", "afterward"])
+def test_restore_with_files_outside_the_history(written):
+    """the first day's files are no edit, even if they are copied anew, but a later change is"""
+    with Site(1) as lab:
+        (node,) = lab.serve("a").nodes
+        rules = pathlib.Path(lab.directory, "applied.json")
+        rules.write_text(json.dumps({"rules": [{"users": ["carol"], "upstreams": ["*"]}]}))
+        node.admin("apply", "--force", "--rules", str(rules))
+        backup = os.path.join(lab.directory, "backup")
+        node.admin("backup", backup)
+        node.kill9()
+        node.wipe()
+        if written == "before the restore":
+            path(node, "rules").touch()
+        node.admin("restore", backup)
+        if written == "afterward":
+            allow(node, "bob")
+        node.start()
+        if written != "afterward":
+            wait_outdated(node, "rules")
+            allow(node, "bob")
+        wait_alarm(node, "the rules file")
+
+
 def test_single_node():
     """a single node follows its files and says so, until the first apply makes them outdated"""
     with Site(1) as lab:

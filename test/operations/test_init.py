@@ -129,12 +129,14 @@ def test_trial_commands(tmp_path, monkeypatch):
 
 
 def test_replacing_a_host(tmp_path):
-    """a removed host is forgotten, and each restart waits until the cluster can spare the node"""
+    """a removed host is forgotten, and its replacement restarts no node"""
     team = three_nodes(tmp_path)
     steps = commands(init(tmp_path, "team", "--remove", "192.0.2.1", "192.0.2.4"))
-    restarts = [step for step in steps if "restart" in step]
-    assert len(restarts) == 2
-    assert all(re.match(r"ssh \S+ sudo erlmcp-admin may-stop .* &&\n", step) for step in restarts)
+    assert [step.split("ssh ")[1] for step in steps if not step.startswith("tar ")] == [
+        "192.0.2.4 sudo systemctl enable --now erlmcp erlmcp-backup.timer haproxy",
+        "192.0.2.4 sudo erlmcp-admin cluster leave --when-safe erlmcp@192.0.2.1",
+    ]
+    assert not (team / "192.0.2.1").exists()
     assert not [step for step in steps if "ssh 192.0.2.1" in step]
     for name in (
         "erlmcp-hosts",
@@ -150,6 +152,37 @@ def test_replacing_a_host(tmp_path):
     assert "not in the" in init(tmp_path, "team", "--remove", "192.0.2.1", status=64).stderr
 
 
+def test_files_of_the_hosts(tmp_path):
+    """the hosts' paths are left to the hosts, and a new host gets shared files but no private key"""
+    entry = {"command": "only-on-the-hosts", "env": {"TOKEN": "${file:/etc/erlmcp/wiki.token}"}}
+    (tmp_path / "mcp.json").write_text(json.dumps({"mcpServers": {"wiki": entry}}))
+    init(tmp_path, "team", "--config", "mcp.json", "192.0.2.1")
+    for name in "wiki.token", "own.key":
+        (tmp_path / "team/192.0.2.1" / name).write_text("secret")
+    init(tmp_path, "team", "192.0.2.2", "192.0.2.3")
+    assert (tmp_path / "team/192.0.2.3/wiki.token").read_text() == "secret"
+    assert not (tmp_path / "team/192.0.2.3/own.key").exists()
+    init(tmp_path, "trial", "--config", "mcp.json", "127.0.0.1", status=78)
+    (tmp_path / "mcp.json").write_text('{"mcpServers": {"wiki": {"args": 1}}}')
+    init(tmp_path, "invalid", "--config", "mcp.json", "192.0.2.1", status=78)
+
+
+def test_steps_of_a_restore(tmp_path):
+    """the backup is verified, one host restores, and the load balancers come last"""
+    backup = pathlib.Path(__file__).resolve().parents[1] / "stored/0.10.0/erlmcp.backup"
+    three_nodes(tmp_path)
+    assert "not a backup" in init(tmp_path, "team", "--restore", "mcp.json", status=1).stderr
+    init(tmp_path, "team", "--restore", backup, "192.0.2.4", status=64)
+    steps = commands(init(tmp_path, "team", "--restore", backup))
+    start = "sudo systemctl enable --now erlmcp erlmcp-backup.timer"
+    assert steps[3:8] == [
+        f"ssh 192.0.2.1 sudo erlmcp-admin restore - <{backup}",
+        *(f"ssh 192.0.2.{number} {start}" for number in (1, 2, 3)),
+        "ssh 192.0.2.1 sudo erlmcp-admin key reinstate",
+    ]
+    assert [" haproxy |" in step for step in steps] == [False] * 8 + [True] * 3
+
+
 def test_warnings_about_hosts(tmp_path):
     """a moved host and an incomplete directory are reported, without advice about the quorum size"""
     deploy(tmp_path, "localhost", "127.0.0.2", "127.0.0.3")
@@ -158,11 +191,11 @@ def test_warnings_about_hosts(tmp_path):
     balancer.write_text(
         balancer.read_text().replace("localhost 127.0.0.1:", "localhost 127.0.0.9:")
     )
-    settings.write_text(settings.read_text() + "ERLMCP_ACCOUNT_CLIENTS_FILE=clients.json\n")
-    (team / "localhost/clients.json").write_text("[]")
+    settings.write_text(settings.read_text() + "ERLMCP_ACCOUNT_CLIENTS_FILE=log/clients.json\n")
+    (team / "localhost/log/clients.json").write_text("[]")
     stderr = init(tmp_path, "team", "127.0.0.4", status=78).stderr
     assert "haproxy.cfg has 127.0.0.9" in stderr
-    assert "127.0.0.4/clients.json" in stderr
+    assert "127.0.0.4/log/clients.json" in stderr
     assert "ERLMCP_QUORUM_SIZE" not in stderr
 
 

@@ -47,15 +47,9 @@ await node1 'node1: fenced'
 for host in node2 node3; do ssh $host systemctl start erlmcp; done
 await node1 'ALARM majority of disks lost'
 """
-# node2 joins by itself, as under the playbook. node3 needs the command, which is rejected until
-# that change has ended.
-WAITS = {
-    "ssh node1 sudo erlmcp-admin key list": "await node1 'node1: serving'\n",
-    "ssh node1 sudo erlmcp-admin cluster join": (
-        "await node1 '2 voters, quorum'; await node1 'node3 is reachable but'\n"
-        """await node1 '"change": *null' --json\n"""
-    ),
-}
+WAITS = {"ssh node1 sudo erlmcp-admin key list": "await node1 'node1: serving'\n"}
+# node2 has ERLMCP_JOIN, as under the playbook, and node3 does not.
+REJOINED = "await node1 '3 voters, quorum'; await node1 'All members can reach'\n"
 VARIABLE = [
     (r"\S+/raft\.aside-\d+", "OLD-LOG"),
     (r"\d+ sessions and", "COUNT"),
@@ -74,8 +68,8 @@ def test_two_lost_disks(tmp_path):
     example = transcript.script(
         "operations/recovery.md", "Recovering from quorum loss", before=WAITS
     )
-    joined = "cluster join erlmcp@node3\n"
-    example = example.replace(joined, joined + "await node1 'All members can reach'\n")
+    joined = "for host in node2 node3; do ssh $host sudo systemctl start erlmcp; done\n"
+    example = example.replace(joined, joined + REJOINED)
     path = f"{build_directory()}/src/cmd:{os.environ['PATH']}"
     done = subprocess.run(
         [*unshare, "bash", "-c", HOSTS + LOSS + example],

@@ -103,6 +103,13 @@ def cluster():
         yield cluster
 
 
+def restore_from_pipe(node, file):
+    command = 'cat "$1" | "$0" restore -'
+    done = node.shell("sh", "-c", command, node.lab.program("erlmcp-admin"), file)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
 def test_backup_and_restore(cluster):
     """an online backup contains all acknowledged writes and can bootstrap a new cluster"""
     cluster.wait_put(1, 7)
@@ -126,16 +133,40 @@ def test_backup_and_restore(cluster):
     )
     first, *others = cluster.nodes
     first.wipe()
+    others[0].start()
+    others[0].wait_status()
+    expect_rejection(first, f"while {others[0].name} runs as a member", "restore", file)
+    others[0].kill9()
+    others[0].wipe()
+    others[0].start()  # an empty node is no obstacle
+    others[0].wait_status()
+    assert f"{others[0].name} does not" not in first.admin("restore", file, "--dry-run").output
+    others[0].kill9()
     assert "Nothing was changed" in first.admin("restore", file, "--dry-run").output
     assert not os.path.exists(os.path.join(first.data, "identity"))
-    output = first.admin("restore", file).output
+    output = restore_from_pipe(first, file)
+    assert "backup is intact" in output
+    assert f"{others[1].name} does not respond" in output
     assert "can bring back withdrawn permissions" in output, output
     assert "it will serve alone" in output and "ERLMCP_QUORUM_SIZE is ignored" in output, output
     first.start()
     cluster.wait_serving(first)
     check_recovering(first)
     assert sessions(first) == 301 and cluster.read(first) == 7
-    rejoin_empty(cluster, first, *others)
+
+    # A member that has its data is rejected; empty ones rejoin without a command.
+    empty, old = others
+    old.start()
+    wait_until(lambda: first.log.grep("foreign cluster id"), 60, "the old member is reported")
+    assert first.status()["quorum"]["configured"] == 1
+    old.kill9()
+    old.wipe()
+    empty.start()
+    old.start()
+    cluster.wait_fully_connected(timeout=60)
+    for node in cluster.nodes:
+        wait_until(lambda n=node: is_fully_recovered(n), 60, f"{node} reports full recovery")
+    assert "already a voter" in first.admin("cluster", "join", old.name).output
     cluster.wait_put(2, 8)
     cluster.assert_value_on_all_nodes(8)
 
@@ -305,6 +336,13 @@ def test_data_directory_of_another_user():
             assert "cannot run the node as root" in node.run("erlmcp", command).stderr
         os.chmod(c.directory, 0o711)
         assert "cannot read and write" not in node.admin("doctor", "--json", code=None).stdout
+        home = pathlib.Path(node.data, "homes/copied/home")
+        home.mkdir(parents=True)
+        for directory in home.parents[1], home.parent:
+            os.chown(directory, NOBODY, -1)
+        assert f"read and write {home}" in node.admin("doctor", "--json", code=None).stdout
+        os.chown(home, NOBODY, -1)
+        assert "cannot read and write" not in node.admin("doctor", "--json", code=None).stdout
         os.chown(os.path.join(node.data, "raft/state"), 0, 0)
         assert "cannot read and write" in node.admin("doctor", "--json", code=None).stdout
 
@@ -330,8 +368,11 @@ def test_data_directory_of_another_user():
         shutil.rmtree(node.data)
         os.mkdir(node.data)
         os.chown(node.data, NOBODY, -1)
-        expect_rejection(node, "sudo -u nobody", "restore", file)
-        assert not os.listdir(node.data)
+        node.admin("restore", file)  # which only root can read
+        assert {path.stat().st_uid for path in pathlib.Path(node.data).rglob("*")} == {NOBODY}
+        shutil.rmtree(node.data)
+        os.mkdir(node.data)
+        os.chown(node.data, NOBODY, -1)
 
         # Links in the directory must not lead root to overwrite one of its own files.
         contents = pathlib.Path(file).read_bytes()

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cmd/admin/backup.h"
 #include "cmd/admin/bug_report/bug_report.h"
 #include "cmd/admin/doctor/doctor.h"
 #include "cmd/admin/drain.h"
@@ -16,6 +17,7 @@
 #include "cmd/admin/metrics.h"
 #include "cmd/admin/recover.h"
 #include "cmd/admin/resolve.h"
+#include "cmd/admin/restore.h"
 #include "cmd/admin/sync.h"
 #include "cmd/admin/timeline/timeline.h"
 #include "cmd/admin/upstreams.h"
@@ -101,6 +103,12 @@ static const struct cli_flag status_flags[] = {
 };
 
 static const struct cli_flag change_flags[] = {
+    {"--no-wait", NULL, "Return as soon as the change has started."},
+    {0},
+};
+
+static const struct cli_flag leave_flags[] = {
+    {"--when-safe", NULL, "First wait up to five minutes until may-stop agrees."},
     {"--no-wait", NULL, "Return as soon as the change has started."},
     {0},
 };
@@ -322,12 +330,12 @@ static const struct cli_command core_commands[] = {
      .run = members_command},
     {.name = "cluster leave",
      .group = CLI_GROUP_MEMBERS,
-     .args = "[NODE] [--no-wait]",
+     .args = "[NODE] [--when-safe] [--no-wait]",
      .summary = "Remove a node and stop it",
      .details = "NODE defaults to the local node. A change that would lose the quorum is rejected.",
      .example = "erlmcp@node4",
      .max_args = 1,
-     .flags = change_flags,
+     .flags = leave_flags,
      .run = members_command},
     {.name = "cluster replace",
      .group = CLI_GROUP_MEMBERS,
@@ -390,8 +398,10 @@ static const struct cli_command core_commands[] = {
      .group = CLI_GROUP_RECOVER,
      .args = "FILE [--dry-run]",
      .summary = "Create a new single-node cluster from a backup",
-     .details = "The local node must be stopped and its data directory empty. Run this as the "
-                "node's user; on a host with the service, with `sudo -u erlmcp`.",
+     .details =
+         "The local node must be stopped and its data directory empty, and no seed may run "
+         "as a member of a cluster. FILE is verified first, and - means standard input. Root "
+         "continues as the owner of the data directory.",
      .example = "monday.backup --dry-run",
      .min_args = 1,
      .max_args = 1,

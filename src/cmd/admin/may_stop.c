@@ -29,6 +29,12 @@ enum {
 
 /* --- Evaluation ------------------------------------------------------------------------------ */
 
+/* Return true if m has a quorum now. The state of a silent member is only its last report. */
+static bool is_known_to_serve(const json_t *m)
+{
+	return (json_get_bool(m, "heard") || json_get_bool(m, "self")) && cli_status_has_quorum(m);
+}
+
 /* Return true if the member is serving and lags by no more than it can apply quickly. */
 static bool is_caught_up(const json_t *m)
 {
@@ -173,6 +179,19 @@ static const json_t *find_member(const json_t *status, const char *node)
 	return json_find(json_object_get(status, "members"), "name", node);
 }
 
+/* A node that is still joining lists the members that it reaches, but not yet their roles. */
+static bool knows_voters(const json_t *status)
+{
+	const json_t *m;
+	size_t i;
+
+	json_array_foreach (json_object_get(status, "members"), i, m) {
+		if (json_get_bool(m, "voter"))
+			return true;
+	}
+	return false;
+}
+
 /* Return the number of voters required both to serve and to commit writes. */
 static long long required_voters(const json_t *status, long long voters)
 {
@@ -191,8 +210,7 @@ static enum may_stop_result evaluate_remaining(const struct remaining_voters *re
 
 static bool awaits_upstreams(const json_t *m)
 {
-	return (json_get_bool(m, "heard") || json_get_bool(m, "self")) &&
-	       json_get_bool(json_object_get(m, "report"), "awaits_upstreams");
+	return json_get_bool(json_object_get(m, "report"), "awaits_upstreams");
 }
 
 /* Return true, with the reason, if another member may depend on the upstreams of `stopping`. A
@@ -202,10 +220,10 @@ static bool is_rollout_held(const json_t *status, const json_t *stopping, struct
 	const json_t *m;
 	size_t i;
 
-	if (awaits_upstreams(stopping) || !cli_status_has_quorum(stopping))
+	if (awaits_upstreams(stopping) || !is_known_to_serve(stopping))
 		return false;
 	json_array_foreach (json_object_get(status, "members"), i, m) {
-		if (!awaits_upstreams(m) || !cli_status_has_quorum(m))
+		if (!awaits_upstreams(m) || !is_known_to_serve(m))
 			continue;
 		buf_printf(reason,
 		           "%s cannot yet serve all that the other members serve: see "
@@ -218,6 +236,7 @@ static bool is_rollout_held(const json_t *status, const json_t *stopping, struct
 
 enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, struct buf *reason)
 {
+	const bool is_local = strcmp(node, json_get_str(status, "node")) == 0;
 	const json_t *m = find_member(status, node);
 	enum may_stop_result result = MAY_STOP_NO;
 	struct remaining_voters remaining = {0};
@@ -227,14 +246,14 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 
 	/* The local node may not have joined yet. Any other unknown name may be a mistyped voter.
 	 */
-	if (m == NULL && strcmp(node, json_get_str(status, "node")) != 0) {
+	if (m == NULL && !is_local) {
 		buf_printf(reason, "%s is not a known member: check the name with `cluster status`",
 		           node);
 		return MAY_STOP_NO;
 	}
 	if (is_rollout_held(status, m, reason))
 		return MAY_STOP_NO;
-	if (m == NULL || !json_get_bool(m, "voter")) {
+	if (!json_get_bool(m, "voter") && (is_local || knows_voters(status))) {
 		buf_printf(reason, "%s is not a voter: stopping it does not affect the quorum",
 		           node);
 		return MAY_STOP_YES;
@@ -366,15 +385,19 @@ static void warn_about_alarms(struct cli *c, const char *node)
 	}
 }
 
-static int check_and_report(struct cli *c, const char *node, long wait_s)
+int may_stop_wait(struct cli *c, const char *node, long wait_s)
 {
 	const time_t deadline = time(NULL) + wait_s;
 	enum may_stop_result result = MAY_STOP_NO;
 	AUTO_BUF reason = buf_with_limit(REASON_MAX);
+	char shown[REASON_MAX] = "";
 	int code = check_with_retry(c, node, &result, &reason);
 
 	while (code == CLI_OK && result != MAY_STOP_YES && result != MAY_STOP_NEVER &&
 	       time(NULL) < deadline) {
+		if (strcmp(shown, buf_text(&reason)) != 0)
+			(void)fprintf(stderr, "waiting: %s\n", buf_text(&reason));
+		(void)snprintf(shown, sizeof shown, "%s", buf_text(&reason));
 		sleep_ms(WAIT_POLL_MS);
 		code = check_with_retry(c, node, &result, &reason);
 	}
@@ -412,7 +435,7 @@ int may_stop_command(struct cli *c, int argc, char **argv)
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	remote_node_name(c, name == NULL ? c->config.values.node_name : name, node, sizeof node);
 	if (code == CLI_OK)
-		code = check_and_report(c, node, wait_s);
+		code = may_stop_wait(c, node, wait_s);
 	config_close(&c->config);
 	return code;
 }

@@ -12,6 +12,10 @@ struct cli;
  * would keep serving without NODE, 1 if not, and 2 if the local node cannot be queried. */
 int may_stop_command(struct cli *c, int argc, char **argv);
 
+/* Like may_stop_command(), with the configuration loaded and a full node name. While it waits, for
+ * up to wait_s seconds, it prints each new reason to stderr. */
+int may_stop_wait(struct cli *c, const char *node, long wait_s);
+
 /* Whether a node can be stopped without losing the quorum. */
 enum may_stop_result {
 	MAY_STOP_YES,

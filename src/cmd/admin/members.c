@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cmd/admin/may_stop.h"
 #include "erlang/term/term.h"
 #include "lib/base/alloc.h"
 #include "lib/base/arena.h"
@@ -13,10 +14,12 @@
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
+#include "node/cli/status.h"
 
 enum {
 	COMMAND_TIMEOUT_MS = 15000, /* the node itself waits up to 10 s for the leader */
 	CHANGE_TIMEOUT_S = 120,     /* long enough for a new member to catch up */
+	SAFE_TIMEOUT_S = 300,       /* for --when-safe */
 	POLL_MS = 200,              /* interval between progress checks */
 	GRACE_POLLS = 5,            /* the change may not have reached the local node yet */
 	UNSEEN_POLLS_MAX = 25,      /* by then, it has been lost or canceled */
@@ -220,10 +223,59 @@ static int submit_command(struct cli *c, const char *const *args, size_t n)
 	return code;
 }
 
+/* The seeds of a recovered cluster join by themselves, so a `cluster join` can meet a change that
+ * is under way or complete. Wait for those. Returns true if they have done what the command asks.
+ */
+static bool await_rejoins(struct cli *c, const char *const *args, size_t n)
+{
+	char last[1024] = "";
+
+	for (int polls = 0; polls < CHANGE_TIMEOUT_S * 1000 / POLL_MS; polls++) {
+		json_auto_t *status = fetch_status(c);
+		const char *current = json_get_str(status, "change");
+
+		if (current[0] == '\0' ||
+		    !json_get_bool(json_object_get(status, "quorum"), "regrowing"))
+			return cli_status_has_quorum(status) && has_taken_effect(status, args, n);
+		if (strcmp(current, last) != 0)
+			(void)fprintf(stderr, "waiting: %s\n", current);
+		(void)snprintf(last, sizeof last, "%s", current);
+		sleep_ms(POLL_MS);
+	}
+	return false;
+}
+
+static int await_safe_removal(struct cli *c, const char *const *args, size_t n)
+{
+	char node[NODE_NAME_MAX];
+
+	remote_node_name(c, n > 1 ? args[1] : c->config.values.node_name, node, sizeof node);
+	return may_stop_wait(c, node, SAFE_TIMEOUT_S);
+}
+
+static int change_and_wait(struct cli *c, const char *const *args, size_t n)
+{
+	const bool adds_voter = strcmp(args[0], "join") == 0 && n == 2;
+	json_auto_t *status = NULL;
+	int code;
+
+	if (adds_voter && await_rejoins(c, args, n)) {
+		(void)printf("%s is already a voter\ndone\n", args[1]);
+		return CLI_OK;
+	}
+	/* A node that leaves can stop before it is asked again. */
+	status = fetch_status(c);
+	code = submit_command(c, args, n);
+	if (code == CLI_FAILED && adds_voter && await_rejoins(c, args, n)) {
+		(void)printf("%s has joined by itself\ndone\n", args[1]);
+		return CLI_OK;
+	}
+	return code == CLI_OK ? wait_for_change(c, args, n, &status) : code;
+}
+
 int members_command(struct cli *c, int argc, char **argv)
 {
 	const char *args[ARGS_MAX];
-	json_auto_t *status = NULL;
 	size_t n = 0;
 	bool waits;
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
@@ -240,13 +292,11 @@ int members_command(struct cli *c, int argc, char **argv)
 	if (cli_has_flag(argc, argv, "--standby") && n < ARGS_MAX)
 		args[n++] = "standby";
 	waits = !completes_immediately(args[0]) && !cli_has_flag(argc, argv, "--no-wait");
-	/* A node that leaves can stop before it is asked again. */
-	if (code == CLI_OK && waits)
-		status = fetch_status(c);
+	if (code == CLI_OK && strcmp(args[0], "leave") == 0 &&
+	    cli_has_flag(argc, argv, "--when-safe"))
+		code = await_safe_removal(c, args, n);
 	if (code == CLI_OK)
-		code = submit_command(c, args, n);
-	if (code == CLI_OK && waits)
-		code = wait_for_change(c, args, n, &status);
+		code = waits ? change_and_wait(c, args, n) : submit_command(c, args, n);
 	config_close(&c->config);
 	return code;
 }

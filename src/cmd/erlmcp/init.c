@@ -72,7 +72,8 @@ static int exec_script(char **args)
 
 static bool is_script_option(const char *arg)
 {
-	return strcmp(arg, "--name") == 0 || strcmp(arg, "--remove") == 0;
+	return strcmp(arg, "--name") == 0 || strcmp(arg, "--remove") == 0 ||
+	       strcmp(arg, "--restore") == 0;
 }
 
 int run_init(struct cli *c, int argc, char **argv)

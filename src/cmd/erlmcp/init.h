@@ -4,7 +4,8 @@
 
 struct cli;
 
-#define INIT_ARGS "DIRECTORY [--config FILE] [--name NAME] [--remove HOST] [HOST...]"
+#define INIT_ARGS \
+	"DIRECTORY [--config FILE] [--name NAME] [--remove HOST] [--restore FILE] [HOST...]"
 
 /* Run `erlmcp init`: read the servers file, and replace this process with
  * scripts/init-deployment.sh. Returns an exit code only after printing an error. */

@@ -38,6 +38,7 @@
 enum {
 	START_TIMEOUT_MS = 30000,  /* startup fails if the node does not respond in this time */
 	SERVING_TIMEOUT_MS = 5000, /* maximum wait for a single-node cluster to start serving */
+	MEMBER_TIMEOUT_MS = 2000,  /* likewise for a member, whose peers may be down */
 	STOP_TIMEOUT_MS = 30000,   /* for closing and flushing, after drain_timeout */
 	CONTROL_TIMEOUT_MS = 5000,
 	POLL_MS = 20,
@@ -300,23 +301,52 @@ static off_t file_size(const char *path)
 	return stat(path, &info) == 0 ? info.st_size : 0;
 }
 
-/* Wait for a single-node cluster to start serving, which happens shortly after startup. Returns
- * immediately if the node has to wait for peers. */
-static void wait_until_serving(const struct cli *c)
+/* Return CLI_OK if the node still runs. Otherwise say how it ended, and return the exit code. */
+static int check_child(const struct cli *c, pid_t child)
+{
+	const char *node = c->config.values.node_name;
+	int status = 0;
+
+	if (waitpid(child, &status, WNOHANG) != child)
+		return CLI_OK;
+	if (!WIFEXITED(status)) {
+		(void)fprintf(stderr, "erlmcp: node %s did not come up (signal %d):\n", node,
+		              WTERMSIG(status));
+		return CLI_FAILED;
+	}
+	(void)fprintf(stderr, "erlmcp: node %s did not come up (exit code %d):\n", node,
+	              WEXITSTATUS(status));
+	return WEXITSTATUS(status) == EXIT_CONFIG ? CLI_CONFIG : CLI_FAILED;
+}
+
+/* A node that responds can still fail, as when it learns that it was removed from its cluster. So
+ * wait briefly until it serves, unless it is empty and needs its seeds. Returns the exit code. */
+static int wait_until_serving(const struct cli *c, pid_t child)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
 	                                        0, 1000};
-	struct control_result reply;
-	bool serving = c->config.values.n_expected > 1;
+	const bool has_seeds = c->config.values.n_expected > 1;
+	int timeout_ms = has_seeds ? MEMBER_TIMEOUT_MS : SERVING_TIMEOUT_MS;
+	const int64_t start_us = clock_us(CLOCK_MONOTONIC);
+	int code = CLI_OK;
 
-	for (int waited = 0; !serving && waited < SERVING_TIMEOUT_MS; waited += POLL_MS) {
-		if (control_call(&request, &reply) != ST_OK)
-			return;
-		serving = cli_status_is_serving(&reply.out);
-		control_result_close(&reply);
-		if (!serving)
-			sleep_ms(POLL_MS);
+	while (code == CLI_OK &&
+	       clock_us(CLOCK_MONOTONIC) - start_us < (int64_t)timeout_ms * 1000) {
+		AUTO_CONTROL_RESULT reply = {0};
+		json_auto_t *status = NULL;
+
+		if (control_call(&request, &reply) == ST_OK)
+			status = json_parse(buf_view(&reply.out));
+		if (status == NULL) /* it is probably stopping */
+			timeout_ms = SERVING_TIMEOUT_MS;
+		if (status != NULL && cli_status_is_serving(&reply.out))
+			break;
+		if (has_seeds && json_is_null(json_object_get(status, "cluster_id")))
+			break;
+		sleep_ms(POLL_MS);
+		code = check_child(c, child);
 	}
+	return code;
 }
 
 /* Wait until the child is up or exits. The timeout does not run while the node reports that it is
@@ -324,30 +354,28 @@ static void wait_until_serving(const struct cli *c)
 static int wait_for_startup(const struct cli *c, pid_t child)
 {
 	const char *node = c->config.values.node_name;
-	enum ping_result ping;
-	int status = 0;
+	int loading_ms = 0;
 
 	for (int waited = 0; waited < START_TIMEOUT_MS; waited += POLL_MS) {
-		if (waitpid(child, &status, WNOHANG) == child) {
-			if (WIFEXITED(status))
-				(void)fprintf(stderr,
-				              "erlmcp: node %s did not come up (exit code %d):\n",
-				              node, WEXITSTATUS(status));
-			else
-				(void)fprintf(stderr,
-				              "erlmcp: node %s did not come up (signal %d):\n",
-				              node, WTERMSIG(status));
-			return WIFEXITED(status) && WEXITSTATUS(status) == EXIT_CONFIG ? CLI_CONFIG
-			                                                               : CLI_FAILED;
-		}
+		int code = check_child(c, child);
+		enum ping_result ping;
+
+		if (code != CLI_OK)
+			return code;
 		ping = ping_node(c, 1000);
 		if (ping == PING_UP) {
-			wait_until_serving(c);
-			(void)printf("node %s is up (process %ld)\n", node, (long)child);
-			return CLI_OK;
+			code = wait_until_serving(c, child);
+			if (code == CLI_OK)
+				(void)printf("node %s is up (process %ld)\n", node, (long)child);
+			return code;
 		}
-		if (ping == PING_LOADING)
+		if (ping == PING_LOADING) {
 			waited = 0;
+			loading_ms += POLL_MS;
+			if (loading_ms == SERVING_TIMEOUT_MS)
+				(void)fprintf(stderr, "waiting: node %s is loading its state\n",
+				              node);
+		}
 		sleep_ms(POLL_MS);
 	}
 	(void)fprintf(stderr, "erlmcp: node %s (process %ld) did not respond within %d s:\n", node,

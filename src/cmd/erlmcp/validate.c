@@ -171,6 +171,17 @@ void validate_warn_if_root(void)
 		            "own root's files; give its directory to an unprivileged user\n");
 }
 
+/* Only the node's own host can tell whether it has what the servers need. */
+static void drop_problems_of_host(json_t *problems)
+{
+	for (size_t i = json_array_size(problems); i > 0; i--) {
+		const json_t *problem = json_array_get(problems, i - 1);
+
+		if (config_problem_is_error(problem) && !prevents_restart(problem))
+			(void)json_array_remove(problems, i - 1);
+	}
+}
+
 int run_validate(struct cli *c, int argc, char **argv)
 {
 	const bool loaded = cli_load_config(c, CLI_LOAD_OFFLINE) == CLI_OK || c->config.bad_options;
@@ -186,6 +197,8 @@ int run_validate(struct cli *c, int argc, char **argv)
 	problems = loaded ? config_check(&c->config, online) : NULL;
 	if (problems != NULL)
 		revision = revision_check_node(problems, &c->config.values, online);
+	if (cli_has_flag(argc, argv, "--elsewhere"))
+		drop_problems_of_host(problems);
 	code = count_errors(problems) == 0 ? CLI_OK : CLI_CONFIG;
 	if (cli_has_flag(argc, argv, "--json")) {
 		json_write_line(&b, json_pack("{s:i, s:b, s:O?}", "version", 1, "valid",

@@ -1,9 +1,14 @@
 /* A proxy may add a header of its own after the client's. */
 #include "gateway/audit/client.h"
 
+#include <string.h>
+
 #include "gateway/audit/audit.h"
+#include "gateway/audit/log.h"
 #include "gateway/auth/auth.h"
+#include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
+#include "gateway/frontend/requests.h"
 
 void gateway_client_address(const struct gateway *gw, uint64_t connection,
                             const struct http_head *head, char ret[ADDRESS_TEXT_MAX])
@@ -18,6 +23,14 @@ void gateway_client_address(const struct gateway *gw, uint64_t connection,
 		    !address_follow_forwarded(trusted, h->value.at, h->value.len, ret))
 			return;
 	}
+}
+
+void gateway_on_trusted_proxies(struct frontend_request *request)
+{
+	struct audit_log *log = gateway_of(request->frontend)->audit;
+
+	memcpy(&log->config.trusted_proxies, request->payload, sizeof log->config.trusted_proxies);
+	frontend_reply(request, ST_OK, NULL);
 }
 
 uint64_t gateway_client_network(const struct gateway *gw, uint64_t connection,

@@ -32,4 +32,10 @@ void gateway_record_login(const struct authentication *a, const char *address,
 void gateway_record_page_denial(const struct authentication *a, const char *address, bool forbidden,
                                 char ret_id[REQUEST_ID_SIZE]);
 
+struct frontend_request;
+
+/* Handle TO_FRONTEND_TRUSTED_PROXIES, whose payload is the struct address_ranges that replaces the
+ * setting http_trusted_proxies. */
+void gateway_on_trusted_proxies(struct frontend_request *request);
+
 #endif

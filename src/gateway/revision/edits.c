@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "gateway/access/access.h"
 #include "gateway/core/digest.h"
@@ -14,10 +15,13 @@
 #include "lib/base/json_text.h"
 #include "lib/os/async_writer.h"
 #include "lib/os/atomic_file.h"
+#include "lib/os/path_io.h"
 #include "lib/os/regular_file.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/document.h"
+
+#define RESTORE_NOTE "restored" /* in the data directory; holds the time of the backup */
 
 enum {
 	ROLLOUT_GRACE_US =
@@ -39,6 +43,9 @@ struct records {
 
 enum verdict { VERDICT_UNKNOWN, VERDICT_IN_FORCE, VERDICT_OUTDATED, VERDICT_EDITED };
 
+/* When a file was last written, as the first start after a restore finds it. */
+enum file_age { AGE_NEW, AGE_BEFORE_RESTORE, AGE_BEFORE_BACKUP };
+
 /* The latest comparison of a file's contents with a revision. */
 struct comparison {
 	uint64_t revision;
@@ -51,6 +58,7 @@ struct comparison {
 struct file_edits {
 	struct gateway *gw;
 	struct comparison comparisons[REVISION_PARTS];
+	enum file_age ages[REVISION_PARTS]; /* AGE_NEW after the first check */
 	struct records records;
 	char records_path[PATH_MAX];
 	struct async_writer *writer; /* started by the first write */
@@ -138,6 +146,45 @@ void file_edits_mark_served(struct file_edits *edits, uint64_t cluster_id)
 	save_records(edits);
 }
 
+/* --- After a restore ------------------------------------------------------------------------- */
+
+bool file_edits_note_restore(const char *data_dir, int64_t backup_ms)
+{
+	AUTO_BUF b = buf_with_limit(RECORDS_BYTES_MAX);
+	char path[PATH_MAX];
+
+	(void)snprintf(path, sizeof path, "%s/" RESTORE_NOTE, data_dir);
+	buf_u64(&b, (uint64_t)backup_ms);
+	return buf_status(&b) == ST_OK && atomic_file_replace(path, 0600, b.base, b.len) == ST_OK;
+}
+
+static uint64_t modified_ms(const struct stat *file)
+{
+	return (uint64_t)file->st_mtim.tv_sec * 1000 + (uint64_t)file->st_mtim.tv_nsec / 1000000;
+}
+
+static enum file_age find_age(const char *data_dir, const char *path)
+{
+	AUTO_BUF b = buf_with_limit(RECORDS_BYTES_MAX);
+	char note_path[PATH_MAX];
+	uint64_t backup_ms;
+	struct stat note;
+	struct stat file;
+	const char *cause;
+	struct cursor c;
+
+	(void)snprintf(note_path, sizeof note_path, "%s/" RESTORE_NOTE, data_dir);
+	if (path == NULL || regular_file_read(note_path, &b, &cause) != ST_OK)
+		return AGE_NEW;
+	c = cursor_of(b.base, b.len);
+	if (cursor_u64(&c, &backup_ms) != ST_OK || path_io_stat(note_path, &note) != 0 ||
+	    path_io_stat(path, &file) != 0)
+		return AGE_NEW;
+	if (modified_ms(&file) <= backup_ms)
+		return AGE_BEFORE_BACKUP;
+	return modified_ms(&file) < modified_ms(&note) ? AGE_BEFORE_RESTORE : AGE_NEW;
+}
+
 /* --- Comparing ------------------------------------------------------------------------------- */
 
 uint64_t file_edits_digest(const struct gateway *gw, json_t *document)
@@ -184,6 +231,16 @@ static bool began_with_adoption(const struct gateway *gw)
 	const json_t *oldest = json_array_get(history, json_array_size(history) - 1);
 
 	return strcmp(json_get_str(oldest, "via"), "file") == 0;
+}
+
+/* A restored node has lost its records, and the history may no longer have the first day's files.
+ * One that was written after the backup can be a mere copy. It is an edit only if the history goes
+ * back to the adoption of the files, and so has all contents that were ever in force. */
+static bool is_left_from_before_restore(const struct file_edits *edits, enum revision_part part)
+{
+	if (edits->ages[part] == AGE_BEFORE_RESTORE)
+		return !began_with_adoption(edits->gw);
+	return edits->ages[part] == AGE_BEFORE_BACKUP;
 }
 
 static enum verdict judge_contents(const struct file_edits *edits, enum revision_part part,
@@ -323,9 +380,10 @@ void file_edits_check(struct file_edits *edits, uint64_t cluster_id,
 	enter_cluster(edits, cluster_id);
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		/* Nobody has edited it here, and applying it could give withdrawn access back. */
-		if (files[p].brought)
+		if (files[p].brought || is_left_from_before_restore(edits, p))
 			record_contents(edits, p, revision_current(edits->gw).number,
 			                files[p].digest);
+		edits->ages[p] = AGE_NEW;
 		if (files[p].followed && edits->records.parts[p].revision == 0)
 			record_contents(edits, p, 0, files[p].digest);
 		if (files[p].path == NULL || revision_current(edits->gw).number == 0)
@@ -343,6 +401,11 @@ struct file_edits *file_edits_new(struct gateway *gw)
 
 	edits->gw = gw;
 	edits->records = load_records(gw->config.data_dir, edits->records_path);
+	if (edits->records.cluster_id == 0) {
+		edits->ages[REVISION_SERVERS] =
+		    find_age(gw->config.data_dir, gw->config.servers_file);
+		edits->ages[REVISION_RULES] = find_age(gw->config.data_dir, gw->config.rules_file);
+	}
 	return edits;
 }
 

@@ -26,6 +26,11 @@ struct file_contents {
 	bool brought;  /* the node has never served, and joined with these contents */
 };
 
+/* Tell the next node that starts in data_dir that it was restored from a backup of the given Unix
+ * time, so that it does not take its old files for edits. Returns false if that cannot be written.
+ * For the restore command, which has no HTTP thread. */
+bool file_edits_note_restore(const char *data_dir, int64_t backup_ms);
+
 /* Load the records from gw->config.data_dir, which must be set. */
 struct file_edits *file_edits_new(struct gateway *gw);
 /* Free the result of file_edits_new() after the HTTP thread has ended. Accepts NULL. */

@@ -23,10 +23,10 @@ struct path_base {
 	bool only_existing; /* other paths start at the working directory, as they did in 0.8.0 */
 };
 
-static json_t *supplied; /* the set of names for settings_file_supplies() */
-static json_t *invalid;  /* [LINE, PROBLEM] for each malformed line */
-static json_t *lines;    /* by name, the number of the line that applies */
-static char loaded_path[PATH_MAX + sizeof SETTINGS_FILE];
+static json_t *supplied;  /* the set of names for settings_file_supplies() */
+static json_t *invalid;   /* [LINE, PROBLEM] for each malformed line */
+static json_t *lines;     /* by name, the number of the line that applies */
+static char *loaded_path; /* NULL if no file was loaded */
 
 bool settings_file_supplies(const char *name)
 {
@@ -140,14 +140,10 @@ static bool is_misspelled_setting(const char *name)
 }
 
 /* A line is invalid even if systemd has understood it, because the commands would not. */
-static void parse_lines(const char *text, json_t *variables)
+static void parse_lines(const char *text, json_t *variables, json_t *numbers, json_t *errors)
 {
 	struct env_parser parser = {.rest = text, .syntax = ENV_SYNTAX_PLAIN};
 
-	if (invalid == NULL) {
-		invalid = json_array();
-		lines = json_object();
-	}
 	while (env_parser_next(&parser)) {
 		const char *problem = parser.problem;
 
@@ -156,29 +152,61 @@ static void parse_lines(const char *text, json_t *variables)
 			          "lists them";
 		if (problem != NULL) {
 			(void)json_array_append_new(
-			    invalid, json_pack("[I, s]", (json_int_t)parser.line, problem));
+			    errors, json_pack("[I, s]", (json_int_t)parser.line, problem));
 			continue;
 		}
 		(void)json_object_set_new(variables, parser.name, json_string(parser.value));
-		(void)json_object_set_new(lines, parser.name, json_integer(parser.line));
+		(void)json_object_set_new(numbers, parser.name, json_integer(parser.line));
 	}
+}
+
+static enum status read_file(const char *path, json_t *variables, json_t *numbers, json_t *errors,
+                             const char **ret_cause)
+{
+	AUTO_BUF text = buf_with_limit(CONFIG_FILE_MAX);
+	enum status st = regular_file_read_trusted(path, &text, ret_cause);
+
+	if (st == ST_OK)
+		st = text_file_accept(&text, ret_cause);
+	if (st == ST_OK)
+		parse_lines(buf_text(&text), variables, numbers, errors);
+	return st;
+}
+
+char *settings_file_read_again(const char *name)
+{
+	json_auto_t *variables = json_object();
+	json_auto_t *numbers = json_object();
+	json_auto_t *errors = json_array();
+	const char *cause;
+	const char *value;
+
+	if (loaded_path == NULL ||
+	    read_file(loaded_path, variables, numbers, errors, &cause) != ST_OK ||
+	    json_array_size(errors) > 0)
+		return NULL;
+	value = json_string_value(json_object_get(variables, name));
+	return xstrdup(value == NULL ? "" : value);
 }
 
 static enum status load_file(const struct path_base *base, const char **ret_cause)
 {
-	AUTO_BUF text = buf_with_limit(CONFIG_FILE_MAX);
+	char path[PATH_MAX + sizeof SETTINGS_FILE];
 	enum status st;
 	json_auto_t *variables = json_object();
 	const char *name;
 	json_t *value;
 
-	(void)snprintf(loaded_path, sizeof loaded_path, "%s/" SETTINGS_FILE, base->dir);
-	st = regular_file_read_trusted(loaded_path, &text, ret_cause);
-	if (st == ST_OK)
-		st = text_file_accept(&text, ret_cause);
+	(void)snprintf(path, sizeof path, "%s/" SETTINGS_FILE, base->dir);
+	if (invalid == NULL) {
+		invalid = json_array();
+		lines = json_object();
+	}
+	st = read_file(path, variables, lines, invalid, ret_cause);
 	if (st != ST_OK)
 		return st;
-	parse_lines(buf_text(&text), variables);
+	free(loaded_path);
+	loaded_path = xstrdup(path);
 	/* The file cannot redirect to another one: the sandbox would hide the wrong file. */
 	(void)json_object_del(variables, "ERLMCP_DIR");
 	json_object_foreach (variables, name, value)

@@ -27,6 +27,10 @@ CHECKED enum status settings_file_load_installed(const char *root, const char **
  * and log directories by default. */
 CHECKED enum status settings_file_load_directory(const char *dir, const char **ret_cause);
 
+/* Return the value that a variable has in the loaded file now, or "" if it has none. The caller
+ * frees it. Returns NULL if no file was loaded, or if it cannot be read or has a malformed line. */
+char *settings_file_read_again(const char *name);
+
 /* Return false if the loaded file has a malformed line. */
 bool settings_file_is_valid(void);
 

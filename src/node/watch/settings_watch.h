@@ -1,5 +1,6 @@
 /* Compares the settings that must match on all members, by the digests in their reports, and raises
- * ALARM_SETTINGS_DIFFER. Main loop only. */
+ * ALARM_SETTINGS_DIFFER. It also reloads the one that changes whenever a host is replaced,
+ * http_trusted_proxies, from erlmcp.env. Main loop only. */
 #ifndef NODE_WATCH_SETTINGS_WATCH_H
 #define NODE_WATCH_SETTINGS_WATCH_H
 
@@ -11,6 +12,8 @@ struct node;
 struct settings_watch {
 	uint32_t digests[REPORT_SETTINGS_MAX]; /* this node's */
 	uint8_t n_digests;
+	bool follows_proxies;  /* http_trusted_proxies comes from erlmcp.env */
+	uint32_t read_proxies; /* the digest of its value there, at the last check */
 	int64_t checked_us;
 	int64_t differs_us; /* since when a setting has differed, or 0 */
 };

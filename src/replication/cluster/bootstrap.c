@@ -34,6 +34,15 @@ static bool is_expected(const struct cluster *c, const char *name)
 	return false;
 }
 
+static bool name_in_list(const char *name, const char names[][NODE_NAME_MAX], size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		if (strcmp(names[i], name) == 0)
+			return true;
+	}
+	return false;
+}
+
 /* --- Hello: comparing configurations --------------------------------------------------------- */
 
 static void send_hello(struct cluster *c, struct member *m)
@@ -115,6 +124,7 @@ void bootstrap_handle_hello(struct cluster *c, struct member *m, const struct wi
 	m->promise_ms = hello->promise_max_ms;
 	m->max_state_version = hello->max_state_version;
 	m->recovering = hello->recovering;
+	m->has_us_as_seed = name_in_list(c->config.self, hello->names, hello->n);
 	check_state_version(c, m, hello->state_version);
 	if (m->header.identity != IDENTITY_EMPTY)
 		return; /* an existing member lists the cluster's nodes in its roster */
@@ -162,15 +172,6 @@ static bool has_lowest_name(const struct cluster *c)
 			return false;
 	}
 	return true;
-}
-
-static bool name_in_list(const char *name, const char names[][NODE_NAME_MAX], size_t n)
-{
-	for (size_t i = 0; i < n; i++) {
-		if (strcmp(names[i], name) == 0)
-			return true;
-	}
-	return false;
 }
 
 /* Create the bootstrap record for the named members and bootstrap from it. These are all the

@@ -124,6 +124,7 @@ struct member {
 	int64_t down_since_us;      /* since when no voter can reach this voter, or -1 */
 	uint32_t promise_ms;        /* its configured maximum promise; 0 if not reported */
 	bool recovering;            /* its cluster was recovered and is not yet back to full size */
+	bool has_us_as_seed;        /* its ERLMCP_SEED_NODES names this node */
 	uint32_t max_state_version; /* newest state version it supports; 0 if not reported */
 	enum join_mode join_request; /* the role in which it asked to join, if any */
 

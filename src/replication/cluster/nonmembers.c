@@ -120,11 +120,38 @@ void nonmembers_send_roster(struct cluster *c, const struct member *m)
 
 static void send_membership_request(struct cluster *c, const struct member *m)
 {
-	const struct wire_membership_request request = {.voter = c->config.join == JOIN_VOTER};
+	const struct wire_membership_request request = {.voter = c->config.join != JOIN_STANDBY};
 
 	cluster_message_begin(c, WIRE_MEMBERSHIP_REQUEST);
 	wire_put_membership_request(&c->scratch, &request);
 	cluster_message_send(c, m);
+}
+
+static bool sees_other_cluster(const struct cluster *c, uint64_t cluster_id)
+{
+	for (size_t i = 0; i < c->n_members; i++) {
+		const struct member *m = &c->members[i];
+
+		if (m->linked && m->header.cluster_id != 0 && m->header.cluster_id != cluster_id)
+			return true;
+	}
+	return false;
+}
+
+/* Return true if this empty node should ask m to be admitted. Without ERLMCP_JOIN, it does so only
+ * to bring a recovered or restored cluster back to its size, and only if each is a seed of the
+ * other. Between two clusters, the choice is the operator's. */
+static bool wants_to_join(const struct cluster *c, const struct member *m)
+{
+	if (m->header.identity == IDENTITY_EMPTY || m->seed_match == SEEDS_MISMATCH)
+		return false;
+	if (c->config.join != JOIN_NONE)
+		return true;
+	if (c->config.lost_disk) /* it has set its data aside, and that may be the newest */
+		return false;
+	if (!m->recovering || !m->has_us_as_seed || m->seed_match != SEEDS_MATCH)
+		return false;
+	return !sees_other_cluster(c, m->header.cluster_id);
 }
 
 /* Send m the member list or a membership request, on the same schedule as the hello. */
@@ -136,8 +163,7 @@ static void send_join_messages(struct cluster *c, const struct member *m)
 		return;
 	if (!empty && m->header.identity == IDENTITY_EMPTY && c->raft->leader_id != 0)
 		nonmembers_send_roster(c, m);
-	if (empty && c->config.join != JOIN_NONE && m->header.identity != IDENTITY_EMPTY &&
-	    m->seed_match != SEEDS_MISMATCH)
+	if (empty && wants_to_join(c, m))
 		send_membership_request(c, m);
 }
 

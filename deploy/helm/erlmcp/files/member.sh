@@ -93,7 +93,7 @@ restore() {
 	member=$(members_from 1 | head -n 1)
 	[ -z "$member" ] || refuse_restore "$member belongs to a cluster"
 	rm -rf "$RESTORED" "$RESTORED.part"
-	cat >/tmp/erlmcp.backup && output=$(ERLMCP_DATA_DIR=$RESTORED.part erlmcp-admin restore /tmp/erlmcp.backup) &&
+	output=$(ERLMCP_DATA_DIR=$RESTORED.part erlmcp-admin restore -) &&
 		mv "$RESTORED.part" "$RESTORED" && sync "${RESTORED%/*}" || exit 1
 	# The rest of the output is advice for hosts.
 	echo "$output" | sed '/^restored:/q'

@@ -276,6 +276,33 @@ static void check_data_files(struct doctor *d, const char *user)
 		free(parts[i]);
 }
 
+/* Report the first home that belongs to another user, as after root has copied it from another
+ * host. What is inside a home is up to its server. */
+static void check_homes(struct doctor *d, const struct passwd *user)
+{
+	enum { HOME_LEVEL = 2 }; /* upstream_home_dir/ENTRY/home */
+	char *parts[] = {d->cli->config.values.upstream_home_dir, NULL};
+	char *remedy = xasprintf("give the homes to the node's user with `sudo chown -R %s: %s/`",
+	                         user->pw_name, parts[0]);
+	FTS *tree = fts_open(parts, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
+	FTSENT *file;
+
+	while (tree != NULL && (file = fts_read(tree)) != NULL) {
+		const bool is_plain = file->fts_info == FTS_F || file->fts_info == FTS_D;
+		const bool is_ours = is_plain && strcmp(file->fts_name, "lost+found") != 0;
+
+		if (file->fts_level == HOME_LEVEL || !is_ours)
+			(void)fts_set(tree, file, FTS_SKIP);
+		if (!is_ours || file->fts_statp->st_uid == user->pw_uid)
+			continue;
+		if (report_if_denied(d, file->fts_path, R_OK | W_OK, remedy))
+			break;
+	}
+	if (tree != NULL)
+		(void)fts_close(tree);
+	free(remedy);
+}
+
 /* Root can read the settings and the files that they name, even if the node cannot. */
 static void check_configured_files(struct doctor *d)
 {
@@ -311,6 +338,7 @@ void doctor_check_permissions(struct doctor *d)
 	if (user == NULL)
 		return;
 	check_data_files(d, user->pw_name);
+	check_homes(d, user);
 	check_configured_files(d);
 }
 

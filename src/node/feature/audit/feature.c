@@ -58,7 +58,7 @@ static const struct config_key keys[] = {
 	  .help = "Number of rotated audit logs to keep. Older ones are deleted." },
 	{ .name = "http_trusted_proxies", .type = CONFIG_STRING, .offset = FIELD(trusted_proxies),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_HTTP_TRUSTED_PROXIES",
-	  .help = "Comma-separated addresses and CIDR ranges of load balancers whose X-Forwarded-For header gives the client address for audit records and the per-address limits of sign-in. It grants no access. Default: none." },
+	  .help = "Comma-separated addresses and CIDR ranges of load balancers whose X-Forwarded-For header gives the client address for audit records and the per-address limits of sign-in. It grants no access. A change in erlmcp.env needs no restart. Default: none." },
 	{0},
 };
 /* clang-format on */

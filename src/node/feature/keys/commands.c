@@ -8,11 +8,16 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
+#include "lib/os/clock.h"
+#include "node/cli/remote.h"
+#include "node/cli/status.h"
 #include "node/feature/keys/directory.h"
 
 enum {
 	COMMAND_TIMEOUT_MS = 35000, /* the node waits up to 10 s for each of three steps */
 	CREATE_ARGS_MAX = 8,        /* the function, the user and three options with their values */
+	QUORUM_WAIT_MS = 15000,     /* a restored node first listens to its seeds */
+	QUORUM_POLL_MS = 100,
 	CELL_MAX = 1024,
 	COLUMNS = 8,
 	REVOCATION_POLL_MAX_MS = 3200, /* the pauses double, and together outlast one attempt */
@@ -72,15 +77,41 @@ static int key_create_command(struct cli *c, int argc, char **argv)
 	return CLI_USAGE;
 }
 
+/* Give a node that has just started time to serve. Returns CLI_DOWN if it does not respond. */
+static int await_quorum(struct cli *c)
+{
+	for (int waited = 0; waited < QUORUM_WAIT_MS; waited += QUORUM_POLL_MS) {
+		json_auto_t *status = remote_local_status(c);
+
+		if (status == NULL)
+			return CLI_DOWN;
+		if (cli_status_has_quorum(status))
+			break;
+		if (waited == 0)
+			(void)fprintf(stderr, "waiting: this node does not serve yet: %s\n",
+			              json_get_str(status, "why"));
+		sleep_ms(QUORUM_POLL_MS);
+	}
+	return CLI_OK;
+}
+
 static int key_reinstate_command(struct cli *c, int argc, char **argv)
 {
 	const bool has_exceptions = argc == 3 && strcmp(argv[1], "--except") == 0;
 	const char *const args[] = {"reinstate_keys", has_exceptions ? argv[2] : ""};
+	int code;
 
-	if (argc == 1 || has_exceptions)
-		return call_node(c, args, 2, NULL);
-	(void)fprintf(stderr, "usage: erlmcp-admin key reinstate [--except ID,USER,...]\n");
-	return CLI_USAGE;
+	if (argc != 1 && !has_exceptions) {
+		(void)fprintf(stderr, "usage: erlmcp-admin key reinstate [--except ID,USER,...]\n");
+		return CLI_USAGE;
+	}
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	if (code == CLI_OK)
+		code = await_quorum(c);
+	if (code == CLI_OK)
+		code = send_command(c, "auth", args, 2, NULL);
+	config_close(&c->config);
+	return code;
 }
 
 static int access_change_command(struct cli *c, int argc, char **argv)

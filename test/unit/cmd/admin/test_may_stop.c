@@ -109,6 +109,33 @@ TEST(non_serving_node_allows_only_standby_to_stop)
 	buf_close(&output);
 }
 
+TEST(last_report_of_dead_member_holds_nothing_back)
+{
+	static const char format[] = "{\"state\":\"serving\",\"needed\":2,\"members\":[" MEMBER(
+	    "a", ",\"heard\":%s") "," MEMBER("b", "") "," MEMBER("c", ",\"report\":{\"awaits_"
+	                                                              "upstreams\":true}") "]}";
+
+	for (int heard = 0; heard <= 1; heard++) {
+		AUTO_BUF json = buf_with_limit(4096);
+		AUTO_BUF output = buf_with_limit(4096);
+		json_auto_t *status = NULL;
+
+		buf_printf(&json, format, heard ? "true" : "false");
+		status = json_loads(buf_text(&json), 0, NULL);
+		assert_int_equal(may_stop_evaluate(status, "a", &output),
+		                 heard ? MAY_STOP_NO : MAY_STOP_YES);
+	}
+}
+
+TEST(joining_node_does_not_judge_others)
+{
+	json_auto_t *status = json_loads(
+	    "{\"node\":\"a\",\"state\":\"forming\",\"members\":[{\"name\":\"b\"}]}", 0, NULL);
+	AUTO_BUF output = buf_with_limit(4096);
+
+	assert_int_equal(may_stop_evaluate(status, "b", &output), MAY_STOP_NO);
+}
+
 TEST(unknown_node_may_stop_only_if_local)
 {
 	json_t *status = json_loads("{\"node\":\"a\",\"members\":[]}", 0, NULL);

@@ -5,4 +5,5 @@
     files: "{{ erlmcp_balancer_files }}"
     port: "{{ erlmcp_public_port }}"
     nodes_serve: "{{ erlmcp_plan.serves_before_restarts }}"
-  when: inventory_hostname not in erlmcp_plan.unreachable_hosts
+  # After a restore, clients must wait until the operator has repeated the lost changes.
+  when: inventory_hostname not in erlmcp_plan.unreachable_hosts and not erlmcp_await_restore | bool

@@ -1,8 +1,9 @@
 - name: Show how to restore
   ansible.builtin.debug:
     msg: >-
-      Restore the backup on one host and start erlmcp there (RB-007). Then run the playbook without
-      erlmcp_await_restore, and reinstate the API keys with `sudo erlmcp-admin key reinstate`.
+      Run `sudo erlmcp-admin restore - <FILE` on one host, `sudo systemctl start erlmcp` on all, and
+      `sudo erlmcp-admin key reinstate`. Repeat any later blocks, and then run the playbook without
+      erlmcp_await_restore, which lets clients in (doc/operations/backups.md).
   run_once: true
   when: erlmcp_await_restore | bool
 

@@ -51,10 +51,14 @@ erlmcp_join_settings:
 erlmcp_drop_in: |
   {{ lookup('file', role_path ~ '/../../../systemd/erlmcp-mcp-servers.conf') }}
 
+# A running node reloads the trusted proxies, unless its version is older than 0.11.
+erlmcp_reloaded_settings: "{{ ['ERLMCP_HTTP_TRUSTED_PROXIES'] if erlmcp_plan.package.version is version('0.11', '>=') else [] }}"
+
 # Covers everything that needs a restart. A host stores it once its node is ready, so the next run
 # continues an interrupted one.
 erlmcp_checksum: >-
-  {{ [erlmcp_node_settings, erlmcp_trusted_cas, erlmcp_plan.package.checksum, erlmcp_plan.extra_checksum, erlmcp_drop_in]
+  {{ [erlmcp_node_settings | dict2items | rejectattr('key', 'in', erlmcp_reloaded_settings) | items2dict,
+      erlmcp_trusted_cas, erlmcp_plan.package.checksum, erlmcp_plan.extra_checksum, erlmcp_drop_in]
      | to_json(sort_keys=true) | hash('sha256') }}
 
 # While a restart is pending, these change only with the node stopped. The files on a host therefore
