@@ -348,7 +348,7 @@ def test_facts_must_not_become_variables(tmp_path):
 
 SHOW_CHECKSUMS = """
     - debug: {msg: "{{ inventory_hostname }} has checksum {{ erlmcp_checksum }}"}
-      vars: {erlmcp_settings: "{{ item }}"}
+      vars: {erlmcp_settings: "{{ item }}", erlmcp_drop_in: ""}
       loop: [{}, {ERLMCP_HTTP_TRUSTED_PROXIES: 192.0.2.9}, {ERLMCP_LOG_LEVEL: debug}]
 """
 

@@ -57,7 +57,7 @@ erlmcp_reloaded_settings: "{{ ['ERLMCP_HTTP_TRUSTED_PROXIES'] if erlmcp_plan.pac
 # Covers everything that needs a restart. A host stores it once its node is ready, so the next run
 # continues an interrupted one.
 erlmcp_checksum: >-
-  {{ [erlmcp_node_settings | dict2items | rejectattr('key', 'in', erlmcp_reloaded_settings) | items2dict,
+  {{ [erlmcp_node_settings | dict2items | rejectattr('key', 'in', erlmcp_reloaded_settings) | list | items2dict,
       erlmcp_trusted_cas, erlmcp_plan.package.checksum, erlmcp_plan.extra_checksum, erlmcp_drop_in]
      | to_json(sort_keys=true) | hash('sha256') }}
 
