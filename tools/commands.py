@@ -26,7 +26,7 @@ default, the release's `data/`. Any [setting](configuration.md) can precede the 
 # The pages that explain commands further, relative to PAGE.
 RELATED = {
     "../guides/access-control.md#checking-a-decision": "can-i",
-    "../guides/add-a-server.md": "serve",
+    "../guides/add-a-server.md": "serve|secret .*",
     "../guides/authentication.md": "(key|user) .*",
     "../guides/connected-accounts.md#disconnecting-everyone-from-an-upstream": "connections revoke",
     "../guides/connecting.md#clients-that-start-a-command": "stdio",

@@ -6,7 +6,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'catalog/conflicts.c', 'catalog/entries.c', 'catalog/links.c', 'catalog/overrides.c',
   'config/config.c', 'config/entry.c', 'config/file.c', 'config/forward_headers.c', 'config/http.c',
   'config/findings.c', 'config/secret_mask.c', 'config/secret_text.c', 'config/policy.c',
-  'config/import.c', 'config/entry_keys.c', 'config/harmless_edit.c',
+  'config/import.c', 'config/entry_keys.c', 'config/harmless_edit.c', 'config/shared_secret.c',
   'config/keys.c', 'config/layout.c', 'config/mask.c', 'config/sandbox.c', 'config/stdio.c',
   'config/unversioned.c', 'config/rotation.c', 'instance/rotation.c', 'auth/write_paths.c',
   'config/pins.c', 'config/pin_form.c', 'catalog/mismatches.c', 'instance/pinning.c', 'pin_review.c',

@@ -7,6 +7,7 @@
 #include "lib/base/alloc.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/credentials.h"
+#include "upstream/catalog.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/conflicts.h"
 #include "upstream/config/config.h"
@@ -15,6 +16,7 @@
 #include "upstream/config/layout.h"
 #include "upstream/config/mask.h"
 #include "upstream/config/rotation.h"
+#include "upstream/config/secret_text.h"
 #include "upstream/core/state.h"
 #include "upstream/document.h"
 #include "upstream/instance/assignment.h"
@@ -386,6 +388,9 @@ static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
 			report_change(old, old->removed ? "add_upstream" : "change_upstream");
 			reconfigure_upstream(old, up);
 			reuse_trial(old);
+		} else if (old->config->needs_restart) {
+			upstream_log(old->config, UPSTREAM_LOG_NOTICE, "restarting");
+			reconfigure_upstream(old, up);
 		} else {
 			update_in_place(old, up);
 			upstream_free(up);
@@ -559,6 +564,122 @@ void upstream_set_rotate_credentials(struct upstream_set *set)
 		reload->n_checked = 0;
 	}
 }
+
+json_t *upstream_set_credential_files(const struct upstream_set *set)
+{
+	json_t *files = json_object();
+
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
+		json_t *contents = up->removed ? NULL : rotation_common_contents(up->config);
+
+		if (contents != NULL)
+			(void)json_object_set_new(files, up->config->name, contents);
+	}
+	return files;
+}
+
+/* --- Shared secrets and restarts -------------------------------------------------------------- */
+
+static struct upstream *find_in_force(const struct upstream_set *set, const char *name)
+{
+	return (struct upstream *)upstream_set_find(set, name, strlen(name));
+}
+
+static void read_entries_again(struct upstream_set *set)
+{
+	char unused[UPSTREAM_REASON_MAX];
+
+	if (set->file->json != NULL)
+		(void)apply_document(set, set->file->json, unused);
+}
+
+static bool skips_entry_with_secret(const struct upstream_file *file)
+{
+	const json_t *entries = upstream_config_entries(file->json);
+	const char *name;
+	json_t *unused;
+
+	json_object_foreach (file->skipped, name, unused) {
+		if (secret_text_may_occur(json_object_get(entries, name), "${secret:"))
+			return true;
+	}
+	return false;
+}
+
+void upstream_set_use_secrets(struct upstream_set *set, json_t *secrets)
+{
+	bool needs_reload = skips_entry_with_secret(set->file);
+
+	set->options.shared_secrets = secrets;
+	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
+		if (up->removed)
+			continue;
+		rotation_follow_secrets(up->config, upstream_set_now_ms(set));
+		upstream_follow_rotation(up);
+		needs_reload = needs_reload || up->config->needs_restart;
+	}
+	if (needs_reload)
+		read_entries_again(set);
+}
+
+enum status upstream_set_check_secret(struct upstream_set *set, const char *name, const char *value,
+                                      char reason[UPSTREAM_REASON_MAX])
+{
+	json_t *in_force = set->options.shared_secrets;
+	json_auto_t *proposed = json_copy(in_force);
+	enum status st = ST_OK;
+
+	(void)json_object_set_new(proposed, name, json_string(value));
+	set->options.shared_secrets = proposed;
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
+		const struct upstream_config *config = up->config;
+		struct upstream_config *next = NULL;
+		char cause[UPSTREAM_REASON_MAX];
+
+		if (up->removed || !rotation_is_secret_outdated(config, name))
+			continue;
+		if (upstream_config_reparse(config, &config->files, &next, cause) == ST_INVALID)
+			st = upstream_file_reject(set->file, config->name, cause, reason);
+		upstream_config_free(next);
+	}
+	set->options.shared_secrets = in_force;
+	return st;
+}
+
+const char *upstream_set_find_secret_problem(const struct upstream_set *set, const char *upstream,
+                                             const char *secret)
+{
+	const struct upstream *up = find_in_force(set, upstream);
+	const json_t *skip = json_object_get(set->file->skipped, upstream);
+
+	if (up != NULL && rotation_is_secret_outdated(up->config, secret))
+		return "it keeps the previous value; see the node's log";
+	return skip == NULL || skipped_status(skip) == ST_REFUSED ? NULL : skipped_reason(skip);
+}
+
+enum status upstream_set_restart(struct upstream_set *set, const char *name, struct buf *problem)
+{
+	struct upstream *up = find_in_force(set, name);
+	const json_t *skip;
+
+	if (up == NULL && json_object_get(set->file->skipped, name) == NULL)
+		return ST_NOT_FOUND;
+	if (up != NULL)
+		up->config->needs_restart = true;
+	read_entries_again(set);
+	if (up != NULL && !up->removed &&
+	    up->config->needs_restart) { /* it has kept its settings */
+		up->config->needs_restart = false;
+		upstream_backoff_reset(&up->backoff);
+		upstream_retire_instances(up, true);
+	}
+	skip = json_object_get(set->file->skipped, name);
+	if (skip != NULL)
+		buf_printf(problem, "%s", skipped_reason(skip));
+	return ST_OK;
+}
+
+/* --- Applying a document ---------------------------------------------------------------------- */
 
 /* This allocates nothing that it depends on, because memory may have run out. */
 static void withdraw_all(struct upstream_set *set, const char *cause)

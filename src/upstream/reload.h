@@ -6,6 +6,7 @@
 
 #include <stdbool.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/status.h"
 #include "upstream/core/options.h"
 #include "upstream/upstream.h"
@@ -65,6 +66,27 @@ void upstream_set_retry_files(struct upstream_set *set);
 
 /* Put changed credential files in force (config/rotation.h). Call it on every tick. */
 void upstream_set_rotate_credentials(struct upstream_set *set);
+
+/* Return a new object with rotation_common_contents() by upstream. It contains secrets. */
+json_t *upstream_set_credential_files(const struct upstream_set *set);
+
+/* Put secrets in force as upstream_set_options.shared_secrets. The object must outlive the set's
+ * use. Change it in place, because trials share it, and then call this again. Calls in flight
+ * finish, and entries that lacked a secret are read again. */
+void upstream_set_use_secrets(struct upstream_set *set, json_t *secrets);
+/* Return ST_INVALID, with a message in reason, if an upstream in force would be invalid with this
+ * value of a shared secret. Otherwise return ST_OK. */
+CHECKED enum status upstream_set_check_secret(struct upstream_set *set, const char *name,
+                                              const char *value, char reason[UPSTREAM_REASON_MAX]);
+/* Return why an enabled entry does not use the current value of a shared secret, or NULL. The text
+ * is valid until the next reload. */
+const char *upstream_set_find_secret_problem(const struct upstream_set *set, const char *upstream,
+                                             const char *secret);
+
+/* Read an upstream's entry again, and replace its instances once their calls have finished. Returns
+ * ST_NOT_FOUND if it has no enabled entry. If that is skipped, the cause is appended to problem. */
+CHECKED enum status upstream_set_restart(struct upstream_set *set, const char *name,
+                                         struct buf *problem);
 
 /* If the upstream has begun or ceased to need a login (instance/login.h), read its entry again and
  * restart it. up stays valid, but may be marked as removed in favor of a successor. */

@@ -57,12 +57,15 @@ def test_recipe(imitation, tmp_path):
         vendor.add_client("CLIENT_ID", "app-secret", f"{lab.public_url}/connect/callback/{name}")
         del lab.settings["ERLMCP_FETCH_ALLOWED_NETWORKS"]
         lab.settings.update(
-            dict.fromkeys(re.findall(r"\$\{(\w+)", recipe), "app-secret"),
             HTTPS_PROXY=proxy.url,
             ERLMCP_FETCH_PROXY=proxy.url,
             SSL_CERT_FILE=authority.ca_file,
         )
-        (node,) = lab.serve(name).nodes
+        (node,) = lab.serve().nodes
+        for secret in re.findall(r"\$\{secret:(\w+)", recipe):
+            done = node.shell("sh", "-c", f"echo app-secret | erlmcp-admin secret set {secret}")
+            assert done.returncode == 0, done
+        lab.wait_listed(name)
         user = team.User(node, "alice")
         browser = lab.sign_in("alice", key=user.key)
         link = re.search(r'href="([^"]*/connect\?[^"]*)"', browser.open("/account").body)[1]

@@ -244,9 +244,8 @@ def follow_add_a_server(site):
     site.read_page(page, heading, "erlmcp-admin user show")
 
     heading = "Using a shared token"
-    (install,) = re.findall(r"`(sudo install .*?)`", guides.section(page, heading))
-    for number in site.hosts.machines:
-        site.on(number, f"echo token-of-wiki >wiki.token\n{install}")
+    site.on(1, "echo token-of-wiki >wiki.token")
+    site.read_page(page, heading, "erlmcp-admin secret set")
     wiki = json.loads(f"{{{guides.blocks(page, 'json', heading)[0]}}}")
     site.apply(lambda servers, _: servers["mcpServers"].update(wiki))
     site.wait_result(site.alice, "wiki_get-env", "token-of-wiki")

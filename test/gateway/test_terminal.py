@@ -55,6 +55,7 @@ def commands(lab):
         ["erlmcp-admin", "pin", "good", "--file", "-"],
         ["erlmcp-admin", "can-i", "alice"],
         ["erlmcp-admin", "key", "list"],
+        ["erlmcp-admin", "secret", "list"],
         ["erlmcp-admin", "user", "show", ONE_LINE],
         ["erlmcp", "status"],
         ["erlmcp", ONE_LINE],

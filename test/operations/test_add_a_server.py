@@ -95,7 +95,10 @@ def add_personal_tokens(reader, carol):
 
 def add_shared_tokens(reader, search):
     for name in "wiki", "search":
-        pathlib.Path(reader.moved["/etc/erlmcp"], f"{name}.token").write_text(f"token-of-{name}\n")
+        (reader.directory / f"{name}.token").write_text(f"token-of-{name}\n")
+    reader.run("Using a shared token", "erlmcp-admin secret", "erlmcp-admin secret")
+    command = f"erlmcp-admin secret set search <{reader.directory}/search.token"
+    assert reader.lab.nodes[0].shell("sh", "-c", command).returncode == 0
     search.tokens.add("token-of-search")
     reader.edit("Using a shared token")
     node = reader.lab.nodes[0]
@@ -122,8 +125,7 @@ def test_add_a_server(tmp_path):
     ) as lab:
         publish(registry, "server-filesystem")
         publish(registry, "server-everything")
-        for name in "notes", "etc":
-            (tmp_path / name).mkdir()
+        (tmp_path / "notes").mkdir()
         (tmp_path / "rules.json").write_text(json.dumps({"rules": RULES}))
         # The sandbox grants the directories in PATH, so the packages can load the real servers.
         lab.settings.update(
@@ -138,7 +140,6 @@ def test_add_a_server(tmp_path):
             tmp_path,
             {
                 "/srv/notes": str(tmp_path / "notes"),
-                "/etc/erlmcp": str(tmp_path / "etc"),
                 "https://search.example.com/mcp": search.url,
             },
         )

@@ -32,7 +32,7 @@
 #include "upstream/sandbox/sandbox.h"
 
 enum {
-	COMMANDS_MAX = 64,
+	COMMANDS_MAX = 96,
 	REQUEST_TIMEOUT_MS = 5000,
 	WATCH_INTERVAL_MS = 1000, /* refresh interval of --watch */
 };
@@ -262,19 +262,20 @@ static const struct cli_command core_commands[] = {
      .run = sync_command},
     {.name = "upstreams",
      .group = CLI_GROUP_SERVERS,
-     .args = "[UPSTREAM] [--json] | update UPSTREAM",
-     .summary = "Show the upstream MCP servers, or update one",
+     .args = "[UPSTREAM] [--json] | update|restart UPSTREAM",
+     .summary = "Show the upstream MCP servers; update or restart one",
      .details =
          "Shows the state, clients, timings and errors on every node, and exits with 1 if any "
          "upstream is failing or a node did not respond. More than ten upstreams are summarized in "
-         "a table. With update, reinstalls an npx or uvx package on every node.",
+         "a table. With update, reinstalls an npx or uvx package on every node. With restart, "
+         "every node replaces the upstream's processes and sessions, and calls in progress finish.",
      .example = "update github",
      .max_args = 2,
      .flags = cli_json_flags,
      .run = upstreams_show},
     {.name = "servers",
      .group = CLI_GROUP_SERVERS,
-     .args = "[UPSTREAM] [--json] | update UPSTREAM",
+     .args = "[UPSTREAM] [--json] | update|restart UPSTREAM",
      .summary = "Same as `upstreams`",
      .example = "github",
      .max_args = 2,

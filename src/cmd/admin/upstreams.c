@@ -716,6 +716,48 @@ static int update_all_nodes(struct cli *c, const char *name)
 	return code;
 }
 
+/* --- Restarting ------------------------------------------------------------------------------ */
+
+/* list has the node's upstreams. Prints the outcome, and returns whether it succeeded. */
+static bool restart_on_node(const struct cli *c, const char *node, const json_t *list,
+                            const char *name)
+{
+	AUTO_ARENA arena = arena_with_limit(RESPONSE_MAX);
+	const struct term *argument = term_binary(&arena, name, strlen(name));
+	const struct remote_call call = {node, "erlmcp_upstreams",  "restart", &argument,
+	                                 1,    REACHABLE_TIMEOUT_MS};
+	AUTO_BUF problem = buf_with_limit(RESPONSE_MAX);
+
+	if (!json_is_array(list))
+		buf_printf(&problem, "the node is not responding");
+	else if (find_upstream(list, name) == NULL)
+		buf_printf(&problem, "no such upstream; `erlmcp-admin upstreams` lists them");
+	else if (argument == NULL || remote_call_once(c, &call, &problem) != ST_OK)
+		buf_printf(&problem, "the node is not responding, or runs an earlier release");
+	if (problem.len > 0)
+		printf("%s: not restarted: %s\n", node, buf_text(&problem));
+	else
+		printf("%s: restarting; calls in progress finish first\n", node);
+	return problem.len == 0;
+}
+
+static int restart_all_nodes(struct cli *c, const char *name)
+{
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+	json_auto_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
+	const char *node;
+	json_t *list;
+
+	if (code == CLI_OK && json_object_size(by_node) == 0)
+		code = CLI_DOWN;
+	json_object_foreach (by_node, node, list) {
+		if (!restart_on_node(c, node, list, name))
+			code = CLI_FAILED;
+	}
+	config_close(&c->config);
+	return code;
+}
+
 /* --- The command ----------------------------------------------------------------------------- */
 
 /* Reduce by_node to the upstream that name refers to. Returns false after printing an error. */
@@ -782,11 +824,13 @@ int upstreams_show(struct cli *c, int argc, char **argv)
 
 	if (argc == 2 && strcmp(argv[0], "update") == 0)
 		return update_all_nodes(c, argv[1]);
+	if (argc == 2 && !as_json && strcmp(argv[0], "restart") == 0)
+		return restart_all_nodes(c, argv[1]);
 	if (n_names == 0)
 		return show_all_nodes(c, NULL, as_json);
 	if (n_names == 1 && strcmp(argv[0], "update") != 0)
 		return show_all_nodes(c, argv[strcmp(argv[0], "--json") == 0 ? 1 : 0], as_json);
-	(void)fprintf(stderr, "usage: %s upstreams [UPSTREAM] [--json] | update UPSTREAM\n",
+	(void)fprintf(stderr, "usage: %s upstreams [UPSTREAM] [--json] | update|restart UPSTREAM\n",
 	              c->program);
 	return CLI_USAGE;
 }

@@ -14,7 +14,8 @@ struct cli;
  * Returns a CLI_* exit code, CLI_FAILED if an upstream has failed, the configuration is invalid or
  * differs between nodes, or no node responded.
  *
- * With `update UPSTREAM`, have all members reinstall its package, and wait for them. Returns
+ * With `update UPSTREAM`, have all members reinstall its package, and wait for them. With
+ * `restart UPSTREAM`, have them replace its processes. Returns
  * CLI_FAILED unless all succeed. */
 int upstreams_show(struct cli *c, int argc, char **argv);
 

@@ -95,6 +95,13 @@ static void write_revision_problems(void *arg, int fd)
 	const struct config *config = arg;
 
 	revision_check_applied_servers(problems, &config->values);
+	for (size_t i = json_array_size(problems); i-- > 0;) {
+		const json_t *problem = json_array_get(problems, i);
+
+		/* A shared secret, which no shell can lack. */
+		if (json_get_bool(problem, "unresolved") && !config_problem_is_error(problem))
+			(void)json_array_remove(problems, i);
+	}
 	format_problems(problems, &text);
 	(void)dprintf(fd, "%s", buf_text(&text));
 }

@@ -46,6 +46,7 @@ enum peer_handler {
 	X(FILES_REPORT, 'F', FILES)                    \
 	X(FILES_SERVERS_DIGEST, 'V', FILES)            \
 	X(FILES_RULES_DIGEST, 'U', FILES)              \
+	X(FILES_CREDENTIALS, 'K', FILES)               \
 	X(FAILURES_QUERY, 'Q', FAILURES)               \
 	X(FAILURES_REPLY, 'f', FAILURES)
 

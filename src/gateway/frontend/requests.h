@@ -82,6 +82,8 @@ enum frontend_request_type {
 	TO_FRONTEND_ACCESS_QUERY,    /* gateway_on_access_query() */
 	TO_FRONTEND_REVISION,        /* revisions_on_request() */
 	TO_FRONTEND_UPDATE_UPSTREAM, /* gateway_on_update_request() */
+	TO_FRONTEND_RESTART_SERVER,  /* restart_on_request() */
+	TO_FRONTEND_SECRET,          /* secrets_on_request() */
 	TO_FRONTEND_DEFINITIONS,     /* pins_on_definitions_request() */
 	TO_FRONTEND_PROBE_SIGN_IN,   /* idp_monitor_on_probe_request() */
 	TO_FRONTEND_LOG_LEVEL,       /* gateway_on_log_level() */

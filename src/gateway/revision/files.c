@@ -34,6 +34,7 @@
 #include "gateway/frontend/requests.h"
 #include "gateway/revision/agreement.h"
 #include "gateway/revision/change.h"
+#include "gateway/revision/drift.h"
 #include "gateway/revision/edits.h"
 #include "lib/base/alloc.h"
 #include "lib/base/backoff.h"
@@ -95,6 +96,8 @@ struct revision_files {
 	/* From the admission until its files have matched, or been compared with a revision. */
 	bool is_new_member;
 	struct adoption adoption;
+
+	struct credential_drift drift;
 
 	struct file_edits *edits;    /* NULL if this node never has a revision */
 	char status[ALARM_TEXT_MAX]; /* as last sent to the node */
@@ -307,6 +310,10 @@ void revision_files_on_message(struct gateway *gw, uint64_t from, struct bytes_v
 
 	if (type == FILES_REPORT)
 		receive_report(gw, from, cursor_of(message.at + 1, message.len - 1));
+	else if (type == FILES_CREDENTIALS)
+		drift_on_report(&gw->revision_files->drift, from,
+		                (struct bytes_view){message.at + 1, message.len - 1},
+		                frontend_now_us(gw->frontend));
 	else if (message.len == 1 + SERVED_DIGEST_BYTES)
 		receive_digest(gw, from,
 		               type == FILES_RULES_DIGEST ? REVISION_RULES : REVISION_SERVERS,
@@ -511,6 +518,17 @@ static void check_edits(struct revision_files *files, struct buf *status)
 	files->is_new_member = false;
 }
 
+static void compare_credentials(struct revision_files *files, struct buf *status)
+{
+	AUTO_BUF report = buf_with_limit(SIZE_MAX);
+
+	if (files->polls % POLLS_PER_ROUND == 0)
+		drift_write_report(&files->drift, files->gw, &report);
+	if (report.len > 0)
+		broadcast(files->gw->frontend, FILES_CREDENTIALS, report.base, report.len);
+	drift_describe(&files->drift, files->polled_us, status);
+}
+
 static void update_status(struct revision_files *files, const char *text)
 {
 	if (text == NULL || strncmp(files->status, text, sizeof files->status - 1) == 0)
@@ -567,6 +585,7 @@ void revision_files_tick(struct gateway *gw)
 		check_edits(files, &status);
 		break;
 	}
+	compare_credentials(files, &status);
 	update_status(files, buf_text(&status));
 }
 
@@ -609,6 +628,7 @@ void revision_files_free(struct revision_files *files)
 {
 	if (files == NULL)
 		return;
+	drift_close(&files->drift);
 	file_edits_free(files->edits);
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		file_watch_close(files->parts[p].watch);

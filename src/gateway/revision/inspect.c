@@ -90,6 +90,7 @@ static bool is_selected(const json_t *request, enum revision_part part)
 json_t *revision_show(const struct gateway *gw, const json_t *request)
 {
 	const uint64_t number = get_number(gw, request, "target");
+	const bool reveals = json_get_bool(request, "reveal");
 	const bool omits_base = json_get_bool(request, "no_base");
 	json_auto_t *result = json_pack("{s:I}", "number", (json_int_t)number);
 
@@ -103,8 +104,8 @@ json_t *revision_show(const struct gateway *gw, const json_t *request)
 		document = read_labeled(gw, number, part, label);
 		if (document == NULL)
 			return new_error(label);
-		masked = part == REVISION_SERVERS ? secret_mask_document(document)
-		                                  : json_incref(document);
+		masked = part == REVISION_SERVERS && !reveals ? secret_mask_document(document)
+		                                              : json_incref(document);
 		if (json_object_set_new(result, part_names[part],
 		                        omits_base ? json_incref(masked)
 		                                   : revision_base_add(gw, part, masked)) != 0)

@@ -139,6 +139,41 @@ void feature_forward_control(const struct feature_context *self, uint64_t id,
 	frontend_send_query(self->host->frontend, &forwarded->query, type, text, strlen(text));
 }
 
+/* An API call that waits for the HTTP thread. It is allocated in the call's arena. */
+struct forwarded_call {
+	struct frontend_query query;
+	struct api_call *call;
+};
+
+static void on_forwarded_call_reply(struct frontend_query *query,
+                                    const struct frontend_reply *reply)
+{
+	struct api_call *call = CONTAINER_OF(query, struct forwarded_call, query)->call;
+	struct arena *a = &call->arena;
+
+	if (reply->st == ST_OK)
+		api_reply(call, term_tuple2(a, term_atom(a, "ok"),
+		                            term_binary(a, reply->body.at, reply->body.len)));
+	else
+		api_error(call,
+		          term_atom(a, reply->st == ST_NOT_FOUND ? "not_found" : "unavailable"));
+}
+
+void feature_forward_call(const struct feature_context *self, struct api_call *call,
+                          enum frontend_request_type type, struct bytes_view payload)
+{
+	struct forwarded_call *forwarded = arena_alloc(&call->arena, sizeof *forwarded);
+
+	if (forwarded == NULL) {
+		api_reply(call, NULL);
+		return;
+	}
+	*forwarded = (struct forwarded_call){
+	    .query = {.on_reply = on_forwarded_call_reply, .timeout_us = FEATURE_CALL_TIMEOUT_US},
+	    .call = call};
+	frontend_send_query(self->host->frontend, &forwarded->query, type, payload.at, payload.len);
+}
+
 bool features_run_control(const char *name, uint64_t id, const char *const *args, size_t n_args)
 {
 	for (size_t i = 0; i < n_open; i++) {

@@ -14,6 +14,7 @@
 #include "gateway/frontend/frontend.h"
 #include "lib/base/json.h"
 
+struct api_call;
 struct api_entry;
 struct api_host;
 struct cli_command;
@@ -88,6 +89,14 @@ typedef void (*feature_respond_fn)(struct control_server *control, uint64_t id,
 void feature_forward_control(const struct feature_context *self, uint64_t id,
                              enum frontend_request_type type, const char *text,
                              feature_respond_fn respond);
+
+enum { FEATURE_CALL_TIMEOUT_US = 5000000 };
+
+/* Pass an API call on to the HTTP thread, with a copy of payload, and complete it with {ok, Text}
+ * for the reply, or with {error, not_found}, or with {error, unavailable} after
+ * FEATURE_CALL_TIMEOUT_US. */
+void feature_forward_call(const struct feature_context *self, struct api_call *call,
+                          enum frontend_request_type type, struct bytes_view payload);
 
 /* --- Interface for the programs and the node ------------------------------------------------- */
 

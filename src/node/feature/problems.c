@@ -11,15 +11,18 @@ static json_t *text_or_null(const char *text)
 void config_problems_add(const struct config_problems *p, enum config_problem_kind kind,
                          unsigned line, const char *message)
 {
-	if (json_array_size(p->list) >= ERROR_LIST_MAX && kind == PROBLEM_WARNING)
+	const bool is_warning = kind == PROBLEM_WARNING || kind == PROBLEM_DEFERRED;
+	const bool is_unresolved = kind == PROBLEM_UNRESOLVED || kind == PROBLEM_DEFERRED;
+
+	if (json_array_size(p->list) >= ERROR_LIST_MAX && is_warning)
 		return;
 	(void)json_array_append_new(
 	    p->list,
 	    json_pack("{s:s, s:s?, s:o, s:o, s:o, s:o, s:b}", "severity",
-	              kind == PROBLEM_WARNING ? "warning" : "error", "setting", p->setting, "file",
+	              is_warning ? "warning" : "error", "setting", p->setting, "file",
 	              text_or_null(p->file), "line", line == 0 ? json_null() : json_integer(line),
 	              "message", json_text(message), "suggestion", text_or_null(p->suggestion),
-	              "unresolved", kind == PROBLEM_UNRESOLVED));
+	              "unresolved", is_unresolved));
 }
 
 void config_problems_add_error(const struct config_problems *p, enum config_problem_kind kind,
@@ -32,17 +35,20 @@ void config_problems_add_error(const struct config_problems *p, enum config_prob
 	config_problems_add(&with_fix, kind, error->line, error->message);
 }
 
+static enum config_problem_kind kind_of_code(enum status code)
+{
+	if (code == ST_AGAIN)
+		return PROBLEM_DEFERRED;
+	return code == ST_NOT_FOUND || code == ST_TIMEOUT ? PROBLEM_UNRESOLVED : PROBLEM_ERROR;
+}
+
 void config_problems_add_errors(const struct config_problems *p, struct error_list *errors)
 {
 	if (p->file != NULL)
 		jsonc_locate_errors(p->file, errors);
-	for (size_t i = 0; i < errors->n; i++) {
-		const struct error *error = &errors->items[i];
-		const bool is_unresolved = error->code == ST_NOT_FOUND || error->code == ST_TIMEOUT;
-
-		config_problems_add_error(p, is_unresolved ? PROBLEM_UNRESOLVED : PROBLEM_ERROR,
-		                          error);
-	}
+	for (size_t i = 0; i < errors->n; i++)
+		config_problems_add_error(p, kind_of_code(errors->items[i].code),
+		                          &errors->items[i]);
 	if (errors->is_cut) {
 		const struct config_problems rest = {p->list, p->setting, p->file,
 		                                     "fix these and check again"};

@@ -23,6 +23,7 @@ enum config_problem_kind {
 	PROBLEM_WARNING,
 	PROBLEM_ERROR,
 	PROBLEM_UNRESOLVED, /* an error, unless the node has other variables or files than we do */
+	PROBLEM_DEFERRED,   /* a warning that is marked as unresolved: only the cluster can tell */
 };
 
 /* Add a problem at a 1-based line of p->file, or 0 if it has none. */
@@ -34,7 +35,7 @@ void config_problems_add_error(const struct config_problems *p, enum config_prob
                                const struct error *error);
 
 /* Add the errors of a JSON file, each at the line of its member if p->file can be read. The codes
- * ST_NOT_FOUND and ST_TIMEOUT mean PROBLEM_UNRESOLVED. */
+ * ST_NOT_FOUND and ST_TIMEOUT mean PROBLEM_UNRESOLVED, and ST_AGAIN means PROBLEM_DEFERRED. */
 void config_problems_add_errors(const struct config_problems *p, struct error_list *errors);
 
 /* Likewise for its warnings, without repeating a message. p->file must be set. */

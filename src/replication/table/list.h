@@ -19,6 +19,7 @@
 	X(revocations, 5000, 16 << 20)       \
 	X(upstream_clients, 4096, 2 << 20)   \
 	X(personal_secrets, 20000, 12 << 20) \
+	X(shared_secrets, 1000, 4 << 20)     \
 	X(secrets_keys, 1000, 1 << 20)       \
 	X(revisions, 1024, 9 << 20)          \
 	X(digest_secret, 8, 512)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/text.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
@@ -55,7 +56,7 @@ static bool has_sandboxed_server(const struct upstream_file *file)
 	return false;
 }
 
-/* As in ${API_TOKEN}, ${env:API_TOKEN} and ${input:api-key}. written may be NULL. */
+/* As in ${API_TOKEN}, ${input:api-key} and ${secret:NAME}. written may be NULL. */
 static bool refers_to_credential(const char *written)
 {
 	for (const char *at = written; at != NULL && (at = strstr(at, "${")) != NULL;) {
@@ -63,7 +64,8 @@ static bool refers_to_credential(const char *written)
 		const char *fallback = strstr(name, ":-");
 
 		at = name + strcspn(name, "}");
-		if (secret_text_names_credential(
+		if (text_starts_with(name, "secret:") ||
+		    secret_text_names_credential(
 		        name, (size_t)((fallback != NULL && fallback < at ? fallback : at) - name)))
 			return true;
 	}

@@ -34,6 +34,8 @@ void upstream_config_free(struct upstream_config *config)
 	json_decref(config->files.credentials);
 	json_decref(config->files.settings);
 	json_decref(config->files.env_files);
+	json_decref(config->rotating_secrets);
+	json_decref(config->fixed_secrets);
 	json_decref(config->rotation.secrets);
 	json_decref(config->rotation.times_ms);
 	json_decref(config->rotation.rejected);

@@ -42,13 +42,14 @@ struct entry_files {
 
 /* The state of config/rotation.h. It owns its members, which may be NULL. */
 struct rotation {
-	json_t *secrets;   /* those that the current files yield; see secrets_add() */
-	json_t *times_ms;  /* of the latest rotations, oldest first */
-	json_t *rejected;  /* the latest contents that made the entry invalid */
-	int64_t retry_ms;  /* until when a 401 causes no check */
-	bool has_warned;   /* about a file that is still empty or unreadable */
-	unsigned timeouts; /* files that did not respond to the last check */
-	unsigned changes;  /* enum rotation_change bits that instances have yet to follow */
+	json_t *secrets;     /* those that the current files yield; see secrets_add() */
+	json_t *times_ms;    /* of the latest rotations, oldest first */
+	json_t *rejected;    /* the latest contents that made the entry invalid */
+	int64_t retry_ms;    /* until when a 401 causes no check */
+	bool has_warned;     /* about a file that is still empty or unreadable */
+	unsigned timeouts;   /* files that did not respond to the last check */
+	unsigned changes;    /* enum rotation_change bits that instances have yet to follow */
+	bool has_kept_value; /* the last rotation left out a value that only a restart changes */
 };
 
 /* The settings of one upstream. It owns everything that it points to, except file. */
@@ -93,6 +94,10 @@ struct upstream_config {
 
 	struct entry_files files;
 	struct rotation rotation;
+	/* By name, the value that each ${secret:NAME} had, or null. Either may be NULL. */
+	json_t *rotating_secrets; /* where files.credentials would be used */
+	json_t *fixed_secrets;    /* elsewhere */
+	bool needs_restart;       /* the next reload restarts it, even if its entry is the same */
 
 	struct upstream_policy *policy; /* NULL if the entry has none */
 

@@ -172,6 +172,15 @@ enum status upstream_file_reject(const struct upstream_file *file, const char *n
 	return ST_INVALID;
 }
 
+/* A node reads its file before the replicated state, and such an entry again afterward. */
+static bool awaits_secrets(const struct upstream_file *file, const char *name)
+{
+	const json_t *entry = json_object_get(upstream_config_entries(file->json), name);
+
+	return file->set->options.shared_secrets == NULL &&
+	       secret_text_may_occur(entry, "${secret:");
+}
+
 void upstream_file_log_skipped(const struct upstream_file *file)
 {
 	char text[UPSTREAM_REASON_MAX + 128];
@@ -179,6 +188,8 @@ void upstream_file_log_skipped(const struct upstream_file *file)
 	json_t *skip;
 
 	json_object_foreach (file->skipped, name, skip) {
+		if (awaits_secrets(file, name) && skipped_status(skip) == ST_NOT_FOUND)
+			continue;
 		(void)snprintf(text, sizeof text, "%.64s: skipping this upstream: %s", name,
 		               skipped_reason(skip));
 		file->set->ops.log(file->set->ops.arg,

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/json_text.h"
 #include "lib/base/url.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/credentials.h"
@@ -17,6 +18,7 @@
 #include "upstream/config/sandbox.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/options.h"
+#include "upstream/core/state.h"
 #include "upstream/sandbox/host_network.h"
 
 enum { REJECTION_INTERVAL_MS = 100 };
@@ -24,7 +26,31 @@ enum { REJECTION_INTERVAL_MS = 100 };
 bool rotation_has_files(const struct upstream_config *config)
 {
 	return json_object_size(config->files.credentials) > 0 ||
-	       json_object_size(config->files.env_files) > 0;
+	       json_object_size(config->files.env_files) > 0 ||
+	       json_object_size(config->rotating_secrets) > 0;
+}
+
+/* A client assertion identifies one workload, so it is meant to differ. */
+json_t *rotation_common_contents(const struct upstream_config *config)
+{
+	const json_t *oauth = json_object_get(config->entry, "oauth");
+	const char *assertion =
+	    json_get_str(json_object_get(oauth, "tokenParams"), "client_assertion");
+	json_t *const groups[] = {config->files.credentials, config->files.settings,
+	                          config->files.env_files};
+	json_auto_t *all = json_array();
+	const char *path;
+	json_t *contents;
+
+	for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+		json_object_foreach (groups[i], path, contents) {
+			const bool is_missing = json_is_array(contents);
+
+			if (strstr(assertion, path) == NULL)
+				(void)json_array_append(all, is_missing ? json_null() : contents);
+		}
+	}
+	return json_array_size(all) > 0 ? json_incref(all) : NULL;
 }
 
 /* --- Reading --------------------------------------------------------------------------------- */
@@ -112,6 +138,33 @@ static json_t *reread_files(const struct upstream_config *config, char *problem)
 	return json_pack("[o, o]", credentials, env_files);
 }
 
+/* used is config->rotating_secrets or config->fixed_secrets. */
+static bool is_outdated(const struct upstream_config *config, const json_t *used, const char *name)
+{
+	const json_t *current = json_object_get(config->file->set->options.shared_secrets, name);
+	const json_t *value = json_object_get(used, name);
+
+	return value != NULL && json_equal(value, current != NULL ? current : json_null()) != 1;
+}
+
+static bool has_outdated_secret(const struct upstream_config *config, json_t *used)
+{
+	const char *name;
+	json_t *unused;
+
+	json_object_foreach (used, name, unused) {
+		if (is_outdated(config, used, name))
+			return true;
+	}
+	return false;
+}
+
+bool rotation_is_secret_outdated(const struct upstream_config *config, const char *name)
+{
+	return is_outdated(config, config->rotating_secrets, name) ||
+	       is_outdated(config, config->fixed_secrets, name);
+}
+
 /* --- Redaction ------------------------------------------------------------------------------- */
 
 /* In a set of secrets, give those in replaced the time now_ms as their value. Adding a secret again
@@ -187,8 +240,11 @@ static bool has_same_destination(const char *one, const char *other)
 	       memcmp(first.at, second.at, first.len) == 0;
 }
 
-static bool refuse_value(const struct upstream_config *config, const char *name)
+static bool refuse_value(struct upstream_config *config, const char *name)
 {
+	config->rotation.has_kept_value = true;
+	if (has_outdated_secret(config, config->rotating_secrets)) /* a restart follows */
+		return false;
 	upstream_log(
 	    config, UPSTREAM_LOG_WARNING,
 	    "keeping the previous value of %.64s, which decides what the server may run or "
@@ -199,8 +255,8 @@ static bool refuse_value(const struct upstream_config *config, const char *name)
 
 /* Return whether a variable or header takes a new value. That must neither select another command
  * nor change what the sandbox allows. Either text may be NULL. */
-static bool takes_value(const struct upstream_config *config, const char *name,
-                        const char *previous, const char *value)
+static bool takes_value(struct upstream_config *config, const char *name, const char *previous,
+                        const char *value)
 {
 	AUTO_BUF variable = buf_with_limit(SIZE_MAX);
 
@@ -288,6 +344,8 @@ static void take_http_credentials(struct upstream_config *config, struct upstrea
 	if (json_equal(json_object_get(config->login, "clientId"),
 	               json_object_get(next->login, "clientId")) == 1)
 		take_proof(config->login, next->login);
+	else if (json_object_get(config->login, "clientId") != NULL)
+		config->rotation.has_kept_value = true;
 }
 
 /* Put the result of reread_files() in force. Returns the errors of upstream_config_parse(). */
@@ -303,6 +361,7 @@ static enum status rotate(struct upstream_config *config, const json_t *contents
 
 	if (st != ST_OK)
 		return st;
+	config->rotation.has_kept_value = false;
 	take_secrets(config, next, now_ms);
 	take_environment(config, next);
 	take_user_values(config, next);
@@ -312,11 +371,33 @@ static enum status rotate(struct upstream_config *config, const json_t *contents
 		swap_texts(&config->policy->headers, &next->policy->headers);
 	config->files = next->files;
 	next->files = previous;
+	if (!config->rotation.has_kept_value) {
+		json_decref(config->rotating_secrets);
+		config->rotating_secrets = json_incref(next->rotating_secrets);
+	}
 	upstream_config_free(next);
 	config->rotation.changes |= ROTATED_FILES;
 	config->rotation.retry_ms = 0;
-	upstream_log(config, UPSTREAM_LOG_NOTICE, "reloaded a changed credential file");
 	return ST_OK;
+}
+
+void rotation_follow_secrets(struct upstream_config *config, int64_t now_ms)
+{
+	char reason[UPSTREAM_REASON_MAX];
+	json_auto_t *in_use = NULL;
+
+	if (has_outdated_secret(config, config->fixed_secrets))
+		config->needs_restart = true;
+	if (config->needs_restart || !has_outdated_secret(config, config->rotating_secrets))
+		return;
+	in_use = json_pack("[O, O]", config->files.credentials, config->files.env_files);
+	if (rotate(config, in_use, now_ms, reason) != ST_OK)
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "cannot use a changed secret: %s. Keeping the previous value", reason);
+	else if (config->rotation.has_kept_value)
+		config->needs_restart = true;
+	else
+		upstream_log(config, UPSTREAM_LOG_NOTICE, "now uses a changed secret");
 }
 
 /* Files that belong together may have been replaced between two reads, as by Kubernetes. */
@@ -349,7 +430,10 @@ void rotation_check_files(struct upstream_config *config, int64_t now_ms)
 		char reason[UPSTREAM_REASON_MAX] = "out of memory";
 		const enum status st = rotate(config, on_disk, now_ms, reason);
 
-		if (st != ST_OK)
+		if (st == ST_OK)
+			upstream_log(config, UPSTREAM_LOG_NOTICE,
+			             "reloaded a changed credential file");
+		else
 			memcpy(problem, reason, sizeof problem);
 		if (st == ST_INVALID) {
 			rotation->rejected = json_incref(on_disk);

@@ -1,5 +1,5 @@
-/* Follows the files from which an entry takes credentials: "envFile", and ${file:PATH} in a header,
- * a variable or an OAuth client. See "Rotating credentials" in doc/reference/servers.md.
+/* Follows the sources of an entry's credentials: "envFile", and ${file:PATH} or ${secret:NAME} in a
+ * header, a variable or an OAuth client. See "Rotating credentials" in doc/reference/servers.md.
  *
  * When a file changes, the entry is parsed again, so that new values are validated and redacted
  * like the first ones. Only the credentials are taken from the result. HTTP thread only. */
@@ -8,6 +8,8 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+
+#include "lib/base/json.h"
 
 struct upstream_config;
 
@@ -21,7 +23,7 @@ enum rotation_change {
 /* The values that this many rotations have replaced stay redacted, even if nothing uses them. */
 enum { ROTATIONS_REDACTED = 16 };
 
-/* Return whether the entry takes a credential from a file that is followed here. */
+/* Return whether the entry takes a credential from a file or secret that is followed here. */
 bool rotation_has_files(const struct upstream_config *config);
 
 /* Read the files, update the credentials in place, and add to config->rotation.changes. A file that
@@ -31,6 +33,18 @@ void rotation_check_files(struct upstream_config *config, int64_t now_ms);
 /* Like rotation_check_files(), after the server has responded with 401. Does nothing shortly after
  * another such check that found no change. */
 void rotation_check_after_rejection(struct upstream_config *config, int64_t now_ms);
+
+/* Take over the shared secrets that have changed, and add to config->rotation.changes. Sets
+ * config->needs_restart if one of them is in a place that does not rotate. A value that makes the
+ * entry invalid is left out, with a warning. */
+void rotation_follow_secrets(struct upstream_config *config, int64_t now_ms);
+
+/* Return whether the entry has another value of the named shared secret than the cluster. */
+bool rotation_is_secret_outdated(const struct upstream_config *config, const char *name);
+
+/* Return a new array with the contents of those of the entry's files that should be the same on
+ * every node, or NULL if it has none. */
+json_t *rotation_common_contents(const struct upstream_config *config);
 
 /* Stop redacting values that are older than ROTATIONS_REDACTED rotations, unless they were still
  * current at the monotonic time used_since_ms. */

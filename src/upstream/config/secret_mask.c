@@ -373,7 +373,9 @@ static bool uses_masked_input(const json_t *inputs, const json_t *entry, const j
 enum status secret_mask_check(json_t *edited, json_t *restored, json_t *current,
                               char reason[UPSTREAM_REASON_MAX])
 {
-	static const char fix[] = "replace each " SECRET_MASK " with its value or a ${VARIABLE}";
+	static const char fix[] =
+	    "replace each " SECRET_MASK " with its value or a ${secret:NAME}; "
+	    "`erlmcp-admin show --reveal` prints the values";
 	const struct edit documents = {current, restored, edited};
 	const char *name;
 	json_t *entry;

@@ -17,6 +17,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/findings.h"
+#include "upstream/config/shared_secret.h"
 #include "upstream/core/state.h"
 
 enum {
@@ -313,6 +314,48 @@ static enum status append_file(struct upstream_config *config, json_t *files, co
 	return ST_OK;
 }
 
+/* ST_REFUSED keeps a default from standing in for a secret that exists, or may exist. */
+static enum status explain_missing_secret(const struct upstream_config *config, const char *name,
+                                          struct error *error)
+{
+	const json_t *secrets = config->file->set->options.shared_secrets;
+	const bool is_being_checked = config->file->warnings != NULL;
+
+	if (secrets == NULL && !is_being_checked) {
+		error_set(error, ST_REFUSED, "waiting for the cluster's secret %s", name);
+	} else if (secrets == NULL) {
+		error_set(error, ST_AGAIN, "${secret:%s} is in the cluster, so it is not checked",
+		          name);
+		error_set_fix(error, "`erlmcp-admin secret list` shows whether it is set");
+	} else if (json_object_get(secrets, name) == NULL) {
+		error_set(error, ST_NOT_FOUND, "the secret %s is not set", name);
+		error_set_fix(error, "run `erlmcp-admin secret set %s`", name);
+	} else {
+		error_set(error, ST_REFUSED, "this node cannot decrypt the secret %s", name);
+		error_set_fix(error, "check secrets_key_file, or set the secret again");
+	}
+	return error->code;
+}
+
+/* *used is a member of config that records the value. */
+static enum status append_secret(struct upstream_config *config, json_t **used, const char *name,
+                                 struct buf *b, struct error *error)
+{
+	json_t *value = json_object_get(config->file->set->options.shared_secrets, name);
+
+	if (!shared_secret_is_valid_name(name))
+		return error_set(error, ST_INVALID, SHARED_SECRET_NAME_RULE);
+	if (*used == NULL)
+		*used = json_object();
+	(void)json_object_set(*used, name, value != NULL ? value : json_null());
+	if (!json_is_string(value))
+		return explain_missing_secret(config, name, error);
+	if (!secrets_add(&config->secrets, "secret", json_string_value(value), true))
+		return error_set(error, ST_NOMEM, "%s", status_text(ST_NOMEM));
+	buf_bytes(b, json_string_value(value), json_string_length(value));
+	return ST_OK;
+}
+
 /* Append the value of ${reference}. A variable that is not set is an error, although editors
  * substitute an empty string: that would turn the directory "${ROOT}/" into "/". */
 static enum status append_reference(struct upstream_config *config, json_t *files,
@@ -321,6 +364,8 @@ static enum status append_reference(struct upstream_config *config, json_t *file
 	const char *env = skip_prefix(reference, "env:");
 	const char *name = env != NULL ? env : reference;
 	const char *predefined = predefined_value(config, name);
+	json_t **used_secrets =
+	    files == config->files.credentials ? &config->rotating_secrets : &config->fixed_secrets;
 
 	if (skip_prefix(reference, "user:") != NULL)
 		return error_set(error, ST_INVALID,
@@ -330,6 +375,8 @@ static enum status append_reference(struct upstream_config *config, json_t *file
 		return append_input(config, reference + strlen("input:"), b, error);
 	if (skip_prefix(reference, "file:") != NULL)
 		return append_file(config, files, reference + strlen("file:"), b, error);
+	if (skip_prefix(reference, "secret:") != NULL)
+		return append_secret(config, used_secrets, reference + strlen("secret:"), b, error);
 	if (append_env(config, name, b))
 		return ST_OK;
 	if (predefined != NULL) {
@@ -341,7 +388,7 @@ static enum status append_reference(struct upstream_config *config, json_t *file
 		          "environment variable is not set on this node: %.128s", name);
 		error_set_fix(
 		    error,
-		    "set it and restart the node, or use ${file:PATH}, which needs no restart");
+		    "set it and restart the node, or use ${secret:NAME}, which needs no restart");
 	} else {
 		error_set(error, ST_NOT_FOUND, "unsupported variable ${%.128s}", reference);
 		error_set_fix(error, "use ${NAME} or ${NAME:-default}");

@@ -50,6 +50,9 @@ struct upstream_set_options {
 	uint32_t log_lines_max;  /* lines of output logged per upstream in 10 s */
 	/* Which upstreams and instances must not start; borrowed; may be NULL. */
 	const struct quarantine *quarantine;
+	/* By name, the value of each ${secret:NAME}, or null if this node cannot decrypt it. NULL
+	 * until the cluster's secrets are known. Borrowed; see upstream_set_use_secrets(). */
+	json_t *shared_secrets;
 	struct upstream_limits limits;
 	struct upstream_sandbox_options sandbox;
 };

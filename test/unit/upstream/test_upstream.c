@@ -244,7 +244,7 @@ TEST(upstream_with_unset_variable_is_skipped)
 	assert_string_equal(
 	    r.log,
 	    "2 a: skipping this upstream: environment variable is not set on this node: NOT_SET; "
-	    "set it and restart the node, or use ${file:PATH}, which needs no restart\n"
+	    "set it and restart the node, or use ${secret:NAME}, which needs no restart\n"
 	    "2 b: skipping this upstream: ${input:no-key} has no value; set the environment "
 	    "variable INPUT_NO_KEY\n");
 	upstream_set_free(r.upstreams);

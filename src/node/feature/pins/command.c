@@ -15,6 +15,7 @@
 #include "node/cli/help.h"
 #include "node/cli/node_lines.h"
 #include "node/cli/remote.h"
+#include "node/feature/feature.h"
 #include "upstream/config/pins.h"
 
 /* The exit codes of diff(1). */
@@ -35,7 +36,7 @@ static json_t *ask_member(const struct cli *c, const char *node, const char *ups
 	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
 	const struct term *name = term_binary(&arena, upstream, strlen(upstream));
 	const struct remote_call call = {
-	    node, "erlmcp_pins", "definitions", &name, 1, 2 * PIN_QUERY_TIMEOUT_US / 1000};
+	    node, "erlmcp_pins", "definitions", &name, 1, 2 * FEATURE_CALL_TIMEOUT_US / 1000};
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	json_t *reply = NULL;
 

@@ -4,8 +4,6 @@
 
 #include "node/cli/command.h"
 
-enum { PIN_QUERY_TIMEOUT_US = 5000000 /* for a node's HTTP thread to list the definitions */ };
-
 /* The feature's commands, followed by a zero entry. */
 extern const struct cli_command pin_commands[];
 

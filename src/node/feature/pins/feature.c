@@ -66,27 +66,8 @@ void pins_on_definitions_request(struct frontend_request *request)
 	frontend_reply(request, buf_status(&text), &text);
 }
 
-/* A call of erlmcp_pins:definitions/1 that waits for the HTTP thread. */
-struct definitions_query {
-	struct frontend_query query;
-	struct api_call *call;
-};
-
-static void on_definitions(struct frontend_query *query, const struct frontend_reply *reply)
-{
-	struct api_call *call = CONTAINER_OF(query, struct definitions_query, query)->call;
-	struct arena *a = &call->arena;
-
-	if (reply->st == ST_OK)
-		api_reply(call, term_tuple2(a, term_atom(a, "ok"),
-		                            term_binary(a, reply->body.at, reply->body.len)));
-	else
-		api_reply(call, term_tuple2(a, term_atom(a, "error"), term_atom(a, "unavailable")));
-}
-
 static void api_definitions(struct api_host *host, struct api_call *call)
 {
-	struct definitions_query *pending = arena_alloc(&call->arena, sizeof *pending);
 	struct term_bytes name;
 
 	(void)host;
@@ -94,16 +75,9 @@ static void api_definitions(struct api_host *host, struct api_call *call)
 		api_badarg(call);
 		return;
 	}
-	if (pending == NULL) {
-		api_reply(call, NULL);
-		return;
-	}
 	name = term_binary_bytes(call->args[0]);
-	*pending = (struct definitions_query){
-	    .query = {.on_reply = on_definitions, .timeout_us = PIN_QUERY_TIMEOUT_US},
-	    .call = call};
-	frontend_send_query(feature_context(&pins_feature)->host->frontend, &pending->query,
-	                    TO_FRONTEND_DEFINITIONS, name.base, name.len);
+	feature_forward_call(feature_context(&pins_feature), call, TO_FRONTEND_DEFINITIONS,
+	                     (struct bytes_view){name.base, name.len});
 }
 
 static enum status start_pins(struct feature_context *self)

@@ -11,6 +11,7 @@
 #include "lib/base/calendar.h"
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/secrets/personal.h"
+#include "node/feature/secrets/shared.h"
 #include "node/feature/upstream_oauth/grants.h"
 
 enum {
@@ -45,6 +46,8 @@ static const char *find_obstacle(const struct gateway *gw, const struct keyring 
 		return "a node that has run in the last day lacks the newest one";
 	if (personal_secrets_need_older_key())
 		return "personal secrets still use them";
+	if (shared_secrets_need_older_key())
+		return "shared secrets still use them";
 	if (grants_need_older_key(keyring))
 		return "connected accounts still use them";
 	if (revision_needs_resealing(gw))

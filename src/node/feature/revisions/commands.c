@@ -153,6 +153,7 @@ static const char *find_flag(const char *option)
 	    {"--force", "force"},
 	    {"--json", "json"},
 	    {"--no-base", "no_base"},
+	    {"--reveal", "reveal"},
 	};
 
 	for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
@@ -530,6 +531,7 @@ static const struct cli_flag show_flags[] = {
     {"--servers", NULL, "Print only the servers, as a file for `apply`."},
     {"--rules", NULL, "Print only the access rules, as a file for `apply`."},
     {"--no-base", NULL, "Omit the base revision, as for a file in version control."},
+    {"--reveal", NULL, "Print the literal values instead of masks. This is audited."},
     {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
     {0},
 };

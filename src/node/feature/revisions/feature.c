@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/audit/audit.h"
 #include "gateway/core/state.h"
 #include "gateway/revision/change.h"
 #include "gateway/revision/inspect.h"
@@ -116,6 +117,28 @@ static json_t *parse_request(const struct frontend_request *message)
 	    (struct bytes_view){(const uint8_t *)(header + 1), message->len - sizeof *header});
 }
 
+/* The cookie alone is not enough to read the literal secrets. */
+static json_t *reveal_revision(const struct frontend_request *message, const json_t *request)
+{
+	const struct api_caller *caller = &((const struct job_header *)message->payload)->caller;
+	json_t *response;
+	char detail[32];
+
+	if (caller->node[0] != '\0' || caller->origin[0] != '\0')
+		return json_pack("{s:s}", "error", "--reveal works only on the node's own host");
+	response = revision_show(get_gateway(), request);
+	(void)snprintf(detail, sizeof detail, "revision %lld", json_get_int(response, "number"));
+	if (json_object_get(response, "servers") != NULL)
+		gateway_record_change(
+		    get_gateway(),
+		    &(struct admin_change){.time_ms = frontend_wall_ms(message->frontend),
+		                           .action = "reveal",
+		                           .via = "control socket",
+		                           .detail = detail,
+		                           .operator_name = caller->operator_name});
+	return response;
+}
+
 static void on_read_confirmed(void *arg, enum status st, uint64_t number)
 {
 	json_auto_t *request = parse_request(arg);
@@ -127,7 +150,9 @@ static void on_read_confirmed(void *arg, enum status st, uint64_t number)
 		send_response(arg, unavailable("the node has no quorum: use another one"));
 		return;
 	}
-	if (strcmp(action, "show") == 0)
+	if (strcmp(action, "show") == 0 && json_get_bool(request, "reveal"))
+		response = reveal_revision(arg, request);
+	else if (strcmp(action, "show") == 0)
 		response = revision_show(get_gateway(), request);
 	else if (strcmp(action, "diff") == 0)
 		response = revision_diff(get_gateway(), request);

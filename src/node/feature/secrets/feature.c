@@ -1,4 +1,4 @@
-/* The key file and personal secrets (doc/guides/secrets-key.md, doc/reference/sign-in.md). */
+/* The key file, and personal and shared secrets (doc/guides/secrets-key.md). */
 #include <errno.h>
 #include <grp.h>
 #include <limits.h>
@@ -14,8 +14,11 @@
 #include "node/cli/service.h"
 #include "node/feature/list.h"
 #include "node/feature/problems.h"
+#include "node/feature/secrets/commands.h"
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/secrets/personal.h"
+#include "node/feature/secrets/requests.h"
+#include "node/feature/secrets/shared.h"
 
 #define INSIDE_DATA_DIR                                                                        \
 	"secrets_key_file is inside data_dir, whose copies would reveal all secrets: move it " \
@@ -141,6 +144,31 @@ static int key_command(struct cli *c, int argc, char **argv)
 }
 
 static const struct cli_command commands[] = {
+    {.name = "secret set",
+     .group = CLI_GROUP_SERVERS,
+     .args = "NAME",
+     .summary = "Store or rotate the value of ${secret:NAME}",
+     .details =
+         "Reads the value from standard input, or asks for it on a terminal. Exits with 3 if "
+         "it was stored, but a member has not confirmed that it is in force.",
+     .example = "wiki <wiki.token",
+     .min_args = 1,
+     .max_args = 1,
+     .run = secret_command},
+    {.name = "secret list",
+     .group = CLI_GROUP_SERVERS,
+     .args = "[--json]",
+     .summary = "List the shared secrets and the servers that use them",
+     .flags = cli_json_flags,
+     .run = secret_command},
+    {.name = "secret remove",
+     .group = CLI_GROUP_SERVERS,
+     .args = "NAME",
+     .summary = "Delete a shared secret that no server uses",
+     .example = "wiki",
+     .min_args = 1,
+     .max_args = 1,
+     .run = secret_command},
     {.name = "secrets-key create",
      .group = CLI_GROUP_MAINTAIN,
      .args = "FILE",
@@ -170,15 +198,18 @@ static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s 
 	if (secrets_are_enabled())
 		personal_secrets_open(f);
 	key_file_open(f, loop);
+	shared_secrets_open(f);
 	return ST_OK;
 }
 
 static void tick_service(void *arg)
 {
 	const bool changed = key_file_tick();
+	const char *for_personal = secrets_are_enabled() ? personal_secrets_tick(changed) : NULL;
+	const char *for_shared = shared_secrets_tick(changed);
 
 	(void)arg;
-	key_file_set_alarm(secrets_are_enabled() ? personal_secrets_tick(changed) : NULL);
+	key_file_set_alarm(for_personal != NULL ? for_personal : for_shared);
 }
 
 static void close_service(void *arg)
@@ -212,12 +243,15 @@ static void stop_secrets(struct feature_context *self)
 {
 	(void)self;
 	personal_secrets_close();
+	shared_secrets_close();
 	key_file_close();
 }
 
 const struct feature secrets_feature = {
     .settings = {.keys = keys, .size = sizeof(struct secrets_settings)},
+    .functions = secret_functions,
     .commands = commands,
+    .controls = secret_controls,
     .validate = validate_secrets,
     .start = start_secrets,
     .stop = stop_secrets,

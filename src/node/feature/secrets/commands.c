@@ -1,0 +1,256 @@
+#include "node/feature/secrets/commands.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "lib/base/calendar.h"
+#include "lib/base/json_text.h"
+#include "lib/os/text_file.h"
+#include "node/cli/cli.h"
+#include "node/cli/node_lines.h"
+#include "node/cli/remote.h"
+#include "node/feature/audit/query.h"
+#include "node/feature/secrets/requests.h"
+#include "upstream/config/shared_secret.h"
+
+enum {
+	REQUEST_TIMEOUT_MS = 15000,
+	TERMINAL_LINE_MAX = 4095, /* Linux drops the rest of a longer line */
+	EXIT_UNCONFIRMED = 3,
+};
+
+static int fail(const struct cli *c, const char *action, const char *cause)
+{
+	(void)fprintf(stderr, "%s: secret %s: %s\n", c->program, action, cause);
+	return CLI_FAILED;
+}
+
+/* Returns the exit code. With CLI_OK, the caller owns the response in *ret. */
+static int send_request(struct cli *c, const char *const *args, size_t n_args, json_t **ret)
+{
+	const struct control_request request = {c->config.values.data_dir, SECRET_REQUEST, args,
+	                                        n_args, REQUEST_TIMEOUT_MS};
+	AUTO_CONTROL_RESULT result = {0};
+	json_auto_t *response = NULL;
+	const int code = cli_request(c, &request, &result);
+
+	if (code != CLI_OK)
+		return code;
+	response = result.exit_code == CLI_OK ? json_parse(buf_view(&result.out)) : NULL;
+	if (response == NULL)
+		return fail(c, args[0],
+		            "the node serves no MCP, or runs an earlier release; use another one");
+	if (json_opt_str(response, "error") != NULL)
+		return fail(c, args[0], json_opt_str(response, "error"));
+	*ret = json_incref(response);
+	return CLI_OK;
+}
+
+static void join_texts(const json_t *texts, const char *separator, struct buf *b)
+{
+	for (size_t i = 0; i < json_array_size(texts); i++)
+		buf_printf(b, "%s%s", i > 0 ? separator : "",
+		           json_string_value(json_array_get(texts, i)));
+}
+
+/* --- Reading the value: each function returns NULL, or the cause of its failure -------------- */
+
+static const char *prompt_for_value(struct buf *value)
+{
+	const char *line = getpass("Value (one line, not shown): ");
+
+	if (line == NULL)
+		return strerror(errno);
+	if (strlen(line) >= TERMINAL_LINE_MAX)
+		return "the value is too long for a terminal; pass it on standard input";
+	buf_printf(value, "%s", line);
+	return NULL;
+}
+
+static const char *read_standard_input(struct buf *value)
+{
+	char chunk[4096];
+	size_t len;
+
+	while (value->len <= SHARED_SECRET_VALUE_MAX &&
+	       (len = fread(chunk, 1, sizeof chunk, stdin)) > 0)
+		buf_bytes(value, chunk, len);
+	if (ferror(stdin))
+		return strerror(errno);
+	return value->len > SHARED_SECRET_VALUE_MAX ? "the value is longer than 32 KiB" : NULL;
+}
+
+/* As with ${file:PATH}, trailing white space is not a part of the value. */
+static const char *read_value(struct buf *value)
+{
+	const char *cause =
+	    isatty(STDIN_FILENO) != 0 ? prompt_for_value(value) : read_standard_input(value);
+
+	if (cause != NULL || text_file_accept(value, &cause) != ST_OK)
+		return cause;
+	while (value->len > 0 && isspace(value->base[value->len - 1]))
+		value->len--;
+	for (size_t i = 0; i < value->len; i++) {
+		if (iscntrl(value->base[i]) && !isspace(value->base[i]))
+			return "the value contains a control character";
+	}
+	return value->len == 0 ? "the value is empty; pass it on standard input" : NULL;
+}
+
+/* --- Commands -------------------------------------------------------------------------------- */
+
+static json_t *query_member(const struct cli *c, const char *node)
+{
+	const struct remote_call call = {.node = node,
+	                                 .module = "erlmcp_secrets",
+	                                 .function = "list",
+	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
+	AUTO_BUF text = buf_with_limit(CONTROL_REPLY_MAX);
+
+	return remote_call_once(c, &call, &text) == ST_OK ? json_parse(buf_view(&text)) : NULL;
+}
+
+/* Print and return whether the secret is in force on a node. response may be NULL. */
+static bool report_member(const char *node, const char *name, const json_t *response)
+{
+	const json_t *secret = json_find(json_object_get(response, "secrets"), "name", name);
+	const json_t *problems = json_object_get(secret, "problems");
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	if (secret == NULL) {
+		(void)printf("%s: not confirmed; it gets the value when it serves again\n", node);
+		return false;
+	}
+	join_texts(problems, "; ", &text);
+	if (json_array_size(problems) > 0)
+		(void)printf("%s: not in force: %s\n", node, buf_text(&text));
+	else
+		(void)printf("%s: in force\n", node);
+	return json_array_size(problems) == 0;
+}
+
+/* The local node is asked too, because a follower reports a write before it has applied it. */
+static bool confirm_on_members(struct cli *c, const char *name)
+{
+	json_auto_t *status = remote_local_status(c);
+	json_auto_t *members = node_lines_members(c, status);
+	bool is_confirmed = status != NULL;
+
+	for (size_t i = 0; i < json_array_size(members); i++) {
+		const char *node = json_string_value(json_array_get(members, i));
+		const bool is_local = strcmp(node, json_get_str(status, "node")) == 0;
+		json_auto_t *response = is_local ? NULL : query_member(c, node);
+
+		if (is_local)
+			(void)send_request(c, (const char *const[]){"list"}, 1, &response);
+		is_confirmed &= report_member(node, name, response);
+	}
+	return is_confirmed;
+}
+
+static int set_secret(struct cli *c, const char *name)
+{
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
+	AUTO_BUF users = buf_with_limit(SIZE_MAX);
+	json_auto_t *response = NULL;
+	const json_t *secret;
+	const char *cause =
+	    shared_secret_is_valid_name(name) ? read_value(&value) : SHARED_SECRET_NAME_RULE;
+	int code;
+
+	if (cause != NULL)
+		return fail(c, "set", cause);
+	code = send_request(c, (const char *const[]){"set", name, buf_text(&value)}, 3, &response);
+	if (code != CLI_OK)
+		return code;
+	secret = json_find(json_object_get(response, "secrets"), "name", name);
+	join_texts(json_object_get(secret, "used_by"), ", ", &users);
+	if (users.len > 0)
+		(void)printf("stored the secret %s, which is used by %s\n", name, buf_text(&users));
+	else
+		(void)printf("stored the secret %s; refer to it as ${secret:%s}\n", name, name);
+	(void)fflush(stdout);
+	return confirm_on_members(c, name) ? CLI_OK : EXIT_UNCONFIRMED;
+}
+
+static int remove_secret(struct cli *c, const char *name)
+{
+	json_auto_t *response = NULL;
+	const int code = send_request(c, (const char *const[]){"remove", name}, 2, &response);
+
+	if (code == CLI_OK)
+		(void)printf("removed the secret %s\n", name);
+	return code;
+}
+
+static json_t *format_row(const json_t *secret)
+{
+	char time[TIMESTAMP_SIZE] = "not set";
+	AUTO_BUF users = buf_with_limit(SIZE_MAX);
+	json_t *row = json_array();
+
+	if (json_is_integer(json_object_get(secret, "updated_ms")))
+		timestamp_format(json_get_int(secret, "updated_ms"), time);
+	join_texts(json_object_get(secret, "used_by"), ", ", &users);
+	query_add_cell(row, json_get_str(secret, "name"));
+	query_add_cell(row, time);
+	query_add_cell(row, buf_text(&users));
+	return row;
+}
+
+static void format_secrets(const json_t *secrets, struct buf *b)
+{
+	json_auto_t *table = json_pack("[[s, s, s]]", "NAME", "UPDATED", "USED BY");
+	const json_t *secret;
+	size_t i;
+
+	json_array_foreach (secrets, i, secret)
+		(void)json_array_append_new(table, format_row(secret));
+	query_format_table(table, b);
+	json_array_foreach (secrets, i, secret) {
+		if (json_array_size(json_object_get(secret, "problems")) == 0)
+			continue;
+		buf_printf(b, "%s is not in force on this node: ", json_get_str(secret, "name"));
+		join_texts(json_object_get(secret, "problems"), "; ", b);
+		buf_u8(b, '\n');
+	}
+}
+
+static int list_secrets(struct cli *c, bool as_json)
+{
+	AUTO_BUF out = buf_with_limit(SIZE_MAX);
+	json_auto_t *response = NULL;
+	const int code = send_request(c, (const char *const[]){"list"}, 1, &response);
+
+	if (code != CLI_OK)
+		return code;
+	if (as_json)
+		json_write_line(&out, json_incref(json_object_get(response, "secrets")));
+	else
+		format_secrets(json_object_get(response, "secrets"), &out);
+	(void)fputs(buf_text(&out), stdout);
+	return CLI_OK;
+}
+
+int secret_command(struct cli *c, int argc, char **argv)
+{
+	const bool lists = strcmp(argv[0], "list") == 0;
+	int code;
+
+	if (!lists && argc != 2) {
+		(void)fprintf(stderr, "usage: %s secret %s NAME\n", c->program, argv[0]);
+		return CLI_USAGE;
+	}
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	if (code == CLI_OK && lists)
+		code = list_secrets(c, cli_has_flag(argc, argv, "--json"));
+	else if (code == CLI_OK && strcmp(argv[0], "set") == 0)
+		code = set_secret(c, argv[1]);
+	else if (code == CLI_OK)
+		code = remove_secret(c, argv[1]);
+	config_close(&c->config);
+	return code;
+}
