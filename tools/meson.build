@@ -14,6 +14,7 @@ test('commands', find_program('python3'), depends: [erlmcp_exe, admin_exe],
   args: [files('commands.py'), '--check', meson.project_build_root() / 'src/cmd'], suite: 'structure',
   timeout: 120)
 test('conditionals', find_program('python3'), args: files('lint/conditionals.py'), suite: 'structure')
+test('links', find_program('python3'), args: files('lint/links.py'), suite: 'structure')
 test('pages', find_program('python3'), args: files('lint/pages.py'), suite: 'structure')
 test('safety', find_program('python3'), args: files('lint/safety.py'), suite: 'structure',
   env: {'PYTHONDONTWRITEBYTECODE': '1'})
