@@ -1,4 +1,13 @@
 # Installs, changes and upgrades an erlmcp cluster. See doc/guides/deploy-on-hosts.md.
+#
+# Servers and rules are applied first, so that no failure keeps a permission in force. They wait for
+# the restarts only during an upgrade, or if the running nodes reject them.
+#
+# A host stores a checksum of its version and settings once its node is ready with them, and a node
+# whose checksum differs is restarted. Handlers would forget a restart when a run is interrupted.
+#
+# Nodes only ever join, except for their first start in a requested bootstrap. Hosts that all lose
+# their data therefore wait, instead of forming an empty cluster.
 - name: Check everything, and show the plan
   hosts: erlmcp:erlmcp_balancers
   <<: &play

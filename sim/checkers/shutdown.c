@@ -80,7 +80,7 @@ static void record_pause(const struct node *node, struct extension_evidence *evi
 }
 
 /* An extension moves the latest permitted expiry, by no more than a new countdown would. It needs a
- * cause (decision 0050), for which the node's own report is no evidence. */
+ * cause (doc/internals/safety.md), for which the node's own report is no evidence. */
 static void on_countdown_extended(struct node *node, int64_t left_us)
 {
 	struct node_watch *watch = &node->world->checks->watches[node->index];

@@ -11,7 +11,7 @@
 #include "sim/world.h"
 
 enum {
-	/* more source addresses could fill all slots (decision 0013) */
+	/* more source addresses could fill all slots */
 	FLOOD_ADDRESSES_MAX = 7,
 	FLOOD_ITERATION_US =
 	    1000, /* bound on accept time per loop iteration (lib/net/conn_limiter.h) */

@@ -2,7 +2,11 @@
  *
  * The gateway forwards arguments as the client wrote them, so a decision about them holds only if
  * every JSON decoder finds the same values. The enclosing params and the Mcp-Param headers need no
- * check, because the gateway builds them itself (mcp/params.h, mcp/headers.h). */
+ * check, because the gateway builds them itself (mcp/params.h, mcp/headers.h).
+ *
+ * Encoding the arguments again would remove duplicate keys, but would not stop a decoder from
+ * reading "Repo" as "repo". The price is that some harmless calls are denied, such as one with a
+ * 64-bit integer in an unconstrained argument. */
 #ifndef MCP_AMBIGUITY_H
 #define MCP_AMBIGUITY_H
 

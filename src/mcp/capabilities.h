@@ -1,5 +1,16 @@
 /* The capabilities that MCP clients declare, and what a server may send to a client that has them.
- * See doc/internals/decisions/0025-client-capabilities.md. Performs no I/O. */
+ * Performs no I/O.
+ *
+ * A session-based upstream is initialized once, but a user, shared or cluster instance has
+ * different clients. It is therefore told a fixed set of capabilities, and the owner rejects an
+ * input request that the call's own client does not cover. Restarting the instance for a new
+ * capability would lose its state, and a second process could corrupt its files. An upstream that
+ * reads only initialize thus misses unknown extensions, and may try URL elicitation where a form
+ * would have worked.
+ *
+ * The catalog is listed as for a host of MCP Apps, because listing it both ways would need two
+ * processes. _meta.ui is not removed for clients that do not declare Apps, as some of them display
+ * apps anyway. */
 #ifndef MCP_CAPABILITIES_H
 #define MCP_CAPABILITIES_H
 

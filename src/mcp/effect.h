@@ -1,6 +1,6 @@
 /* What an error says about whether its call took effect. A model repeats a call that it believes
  * has not run, so that claim needs proof. Only effect_describe() may make it, which
- * tools/lint/claims.py enforces. See doc/internals/decisions/0040-resends.md. */
+ * tools/lint/claims.py enforces. gateway/transport/attempt.h says what counts as proof. */
 #ifndef MCP_EFFECT_H
 #define MCP_EFFECT_H
 

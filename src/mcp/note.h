@@ -3,7 +3,10 @@
  * Claude Code and Codex give the model a result's structuredContent instead of its text blocks, so
  * a note goes into both. Clients validate structuredContent against the outputSchema that they have
  * listed (MCP, tools, "Output Schema"), which must therefore allow the note.
- * See doc/internals/decisions/0034-notes.md. */
+ *
+ * If a schema has no room, the first call after a restart is refused before it runs, because all
+ * clients show errors. Refusing every such call would fail calls in each rolling restart, and Codex
+ * drops embedded resources as it does text blocks. */
 #ifndef MCP_NOTE_H
 #define MCP_NOTE_H
 

@@ -7,7 +7,14 @@
  * remaining steps are completed by the same command, a rerun of it, or the next node startup. A
  * crash therefore leaves either the old data or the new, never a mixture.
  *
- * The caller must hold the data directory's lock (lib/os/lockfile.h) to change the directory. */
+ * The caller must hold the data directory's lock (lib/os/lockfile.h) to change the directory.
+ *
+ * Recovery and restore create a new cluster ID, so that old members cannot take part if they
+ * return. It keeps the upper half of its parent's ID, by which any node tells a diverged cluster
+ * from an unrelated one. The identity also records the parent and the last inherited index.
+ *
+ * All stored entries are kept. Followers learn of commits later than clients do, so dropping
+ * entries that look uncommitted could lose acknowledged writes. */
 #ifndef NODE_OFFLINE_RECOVERY_H
 #define NODE_OFFLINE_RECOVERY_H
 

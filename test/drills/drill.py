@@ -5,7 +5,7 @@ clients use all nodes (load.py). FIGURES defines the measurements, all on CLOCK_
 fencing margin is positive if the isolated leader was fenced before its successor was elected.
 
 With --kills, the drill also counts how often the leader's exit was detected without waiting for a
-timeout: decisions/0011-crash-detection.md. With --history, lincheck checks linearizability.
+timeout: doc/internals/safety.md. With --history, lincheck checks linearizability.
 
 Exits with 1 if a client guarantee was violated, the history is not linearizable, a margin was not
 positive, or the cluster did not recover. Other timings are only reported. The margin depends on

@@ -1,4 +1,4 @@
-"""Replicated tables under a wrong wall clock and a flood of writes. See decision 0021."""
+"""Replicated tables under a wrong wall clock and a flood of writes."""
 
 import concurrent.futures
 import email.utils

@@ -121,9 +121,7 @@ def run_kills(kills, clients):
         def all_recorded():
             records.clear()
             for record in lab.records():
-                if (
-                    "arguments" in record
-                ):  # not in that of a node that took the call over (decision 0020)
+                if "arguments" in record:  # not in that of a node that took the call over
                     records[record["arguments"]["name"]].append(record)
             return all(
                 any(r["outcome"] not in ("invalid", "unavailable") for r in records[name])

@@ -1,4 +1,4 @@
-"""What the node keeps for an instance is charged to its user. See doc/internals/upstream-memory.md."""
+"""What the node keeps for an instance is charged to its user. See src/upstream/instance/memory.c."""
 
 import contextlib
 import http.server

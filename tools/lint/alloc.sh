@@ -2,7 +2,12 @@
 # Checks that code outside src/replication allocates with src/lib/base/alloc.h.
 cd "$(dirname "$0")/../../src" || exit 1
 
-# These files have one of the exceptions in doc/internals/decisions/0042-json.md.
+# A failed allocation is an error, rather than an abort, only in these places:
+#   - budgets, buf and arena, whose callers must handle their limits anyway;
+#   - allocations that an input can make large, which can fail while there is memory for other work;
+#   - src/replication, whose tests make allocations fail;
+#   - the sandbox's launcher, which runs under the limits of an upstream;
+#   - objects of other libraries, which also fail for other reasons.
 allowed='./cmd/admin/timeline/clock.c
 ./cmd/admin/timeline/incident.c
 ./erlang/dist/link_in.c

@@ -12,7 +12,27 @@
  * - Vote requests of abandoned candidacies are dropped, since those votes would not count.
  *
  * Assertions are named after the simulator's checkers. -DNAME disables a rule (tools/model.sh).
- * -DHARM_ONLY continues past a broken promise. -DTERMS, -DRESTARTS and -DTRANSFERS set bounds. */
+ * -DHARM_ONLY continues past a broken promise. -DTERMS, -DRESTARTS and -DTRANSFERS set bounds.
+ *
+ * The rules, with the code in src/ that implements them:
+ *
+ * - PROMISE_NOT_KEPT: A follower with a leader rejects vote requests (libraft).
+ * - TIMER_SHORTENED: Running timers are never shortened (replication/consensus/timer.c).
+ * - LATE_VOTE_RESULT_BELIEVED: Only candidates process vote results
+ *   (replication/consensus/validate.c).
+ * - RESTARTED_VOTES: A restarted voter abstains for the longest promise
+ *   (replication/cluster/cluster.c).
+ * - FLAG_TRUSTED: The disrupt flag requires a transfer announced for that term
+ *   (replication/consensus/validate.c).
+ * - DEATH_BY_RESET: Only an orderly close proves process exit (erlang/net/liveness.c).
+ * - DEATH_OF_A_NAME: That proof covers one process, not its successors
+ *   (replication/cluster/crash_detector.c).
+ * - PROMISE_TO_ANYBODY: Promises apply to one leader and term (replication/cluster/lease.c).
+ * - LEASE_FROM_ARRIVAL: Leases start at the heartbeat's send time (replication/cluster/lease.c).
+ * - STEPPED_DOWN_KEEPS_LEASE: Only leaders hold leases (replication/cluster/lease.c).
+ * - TRANSFER_KEEPS_LEASE: The lease is released before TimeoutNow
+ *   (replication/replica/core_actions.c).
+ * - RELEASE_TAKEN_BACK: Release is final for the term (replication/cluster/lease.c). */
 #ifndef TERMS
 #define TERMS 3
 #endif

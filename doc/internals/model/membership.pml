@@ -9,7 +9,15 @@
  * its own term before a change: that matters with four or more voters, and omitting it only
  * allows more behaviors.
  *
- * -DNAME disables a rule (tools/model.sh). -DTERMS and -DENTRIES set bounds. */
+ * -DNAME disables a rule (tools/model.sh). -DTERMS and -DENTRIES set bounds.
+ *
+ * The rules, with the code in src/ that implements them:
+ *
+ * - EMPTY_DISK_KEEPS_ITS_NAME: An empty disk gets a new Raft ID (replication/cluster/admission.c).
+ * - CHANGES_OVERLAP: The previous change must be committed (replication/consensus/change.c).
+ * - TWO_MEMBERS_AT_ONCE: Each change affects one member (replication/consensus/change.c).
+ * - OLD_CONFIGURATION_COUNTS: Quorums use the latest configuration
+ *   (replication/consensus/consensus.c, libraft). */
 #ifndef TERMS
 #define TERMS 4
 #endif

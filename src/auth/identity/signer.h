@@ -1,6 +1,19 @@
 /* Signs identity tokens, which tell an upstream who is calling: JWT access tokens (RFC 9068) with
- * ES256. Each key of the keyring yields one signing key, the same on every node. No I/O. See
- * doc/internals/decisions/0038-signed-identity.md. */
+ * ES256. Each key of the keyring yields one signing key, the same on every node. No I/O.
+ *
+ * The HTTP transport signs a token for each request. One for each instance would give a call the
+ * groups of the same user's other credential, and one for each call would expire during a long
+ * task. A cache would have to follow changes of the keys and rules, and would repeat "jti". A token
+ * is not one of an instance's per-user values, so it never restarts an instance or enters the
+ * replicated state.
+ *
+ * The keys derive from secrets_key_file, so that there is no other secret to distribute and rotate.
+ * All are published, but a key signs only 30 minutes after a node has seen it start to seal,
+ * because verifiers refresh their keys only periodically. A node that restarts waits again, which
+ * needs no stored state.
+ *
+ * All tokens begin with the same bytes, which include a prefix of the key ID. Redaction recognizes
+ * them by those bytes, and the resource server rejects that prefix whichever keys it trusts. */
 #ifndef AUTH_IDENTITY_SIGNER_H
 #define AUTH_IDENTITY_SIGNER_H
 

@@ -1,4 +1,9 @@
-/* Erlang distribution handshake; see handshake.h. */
+/* Erlang distribution handshake; see handshake.h.
+ *
+ * The initiator proves its cookie first, so during a rotation it tries the current one and then, at
+ * once, the previous one. The cookie changes only with a restart, which also closes every link of
+ * the old one. Reloading it would leave ERLANG_COOKIE stale in containers, where the runbooks use
+ * it. */
 #include "erlang/dist/handshake.h"
 
 #include <assert.h>

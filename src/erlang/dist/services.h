@@ -8,7 +8,10 @@
  * Incoming calls are returned as events and completed asynchronously. Pending calls are tracked per
  * peer and freed with the connection, so a crashed caller leaks nothing. This module also
  * recognizes replies to outgoing gen_calls.
- * Unknown messages are ignored, as in Erlang/OTP. */
+ * Unknown messages are ignored, as in Erlang/OTP.
+ *
+ * Funs cannot be run. A remote spawn can run only a function of the node's API, and no process
+ * exists behind the pid that it returns. */
 #ifndef ERLANG_DIST_SERVICES_H
 #define ERLANG_DIST_SERVICES_H
 

@@ -6,7 +6,20 @@
  * the new run makes the same host calls in the same order. Their results are cached by sequence
  * number, so each call takes effect only once.
  *
- * Depth, steps, memory and the number of host calls are bounded. */
+ * Depth, steps, memory and the number of host calls are bounded.
+ *
+ * An expression cannot catch the error for exceeding a bound. Only the functions that operators
+ * need exist, and integers have 64 bits. Larger ones are decoded, so that a call with one gets an
+ * error instead of a closed connection, and are printed in hexadecimal. The other differences from
+ * Erlang are:
+ *
+ * - The elements of lists, tuples, maps and calls are evaluated from left to right, and see the
+ *   bindings of earlier ones. RB-010's health check requires this.
+ * - An unbound variable fails only when it is evaluated.
+ * - fun name/1 and name(...) resolve in the module erlang, and then in the node's API.
+ * - Processes, receive, !, records, bit syntax and bitwise operators are unsupported.
+ * - Stack traces are empty, maps of any size have sorted keys, and atoms are UTF-8, as in OTP
+ *   26. */
 #ifndef ERLANG_EVAL_EVAL_H
 #define ERLANG_EVAL_EVAL_H
 

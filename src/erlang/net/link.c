@@ -3,7 +3,18 @@
  * Output queued during a loop iteration is batched into one writev where possible, by link_flush(),
  * which runs before and after the loop polls. Data that the kernel does not accept stays in our
  * queues, so that urgent messages can still overtake it. Only one small batch is passed to libuv,
- * to learn when the socket is writable again. */
+ * to learn when the socket is writable again.
+ *
+ * Members connect as hidden Erlang nodes, because OTP's global module disconnects visible ones to
+ * prevent overlapping partitions. Their messages are REG_SEND to "erlmcp" with one binary. A new
+ * authenticated connection replaces the link at once if it has the same creation, which identifies
+ * one run of a node, and otherwise only if the old link is unresponsive.
+ *
+ * A kernel acknowledges segments even if its process does not run, so a peer that times out while
+ * no acknowledgment is overdue is stalled, not cut off. A node that is not serving keeps such a
+ * link for STALL_GRACE_MS more. Otherwise, on slow disks, each voter's link would be closed before
+ * its vote arrived, and no election would finish. A longer idle timeout would slow the healing of
+ * every partition. */
 #include <string.h>
 
 #include "erlang/net/internal.h"

@@ -2,7 +2,9 @@
  * legacy variants.
  *
  * The input is untrusted. Every element takes at least one byte, so each count is checked against
- * the remaining input before memory is allocated for it. */
+ * the remaining input before memory is allocated for it.
+ *
+ * libei is not used, because its decoders take no input length. */
 #include <assert.h>
 #include <math.h>
 #include <stdlib.h>

@@ -1,3 +1,8 @@
+/* A rule's "arguments" is a JSON Schema, because tools already describe their arguments that way.
+ * JSON Schema ignores whatever does not apply, which is the wrong default for access control, so
+ * unknown keywords are errors and keywords imply their type. The arguments are part of struct
+ * access_target, so that every check that has the request applies them. They are decoded only if no
+ * rule grants the tool without them. */
 #include "gateway/access/rules.h"
 
 #include <stdio.h>
@@ -665,6 +670,7 @@ static size_t find_constrained_grant(const struct access_rules *rules, const str
 	return rules->n;
 }
 
+/* Access rules can rely on these names being reserved for operators, whatever else they grant. */
 static bool needs_operator(const struct access_target *t)
 {
 	const bool is_command_tool = t->kind == CATALOG_TOOL && t->upstream == NULL;

@@ -1,9 +1,23 @@
-/* Write-ahead audit records (doc/internals/decisions/0020-write-ahead-audit.md).
+/* Write-ahead audit records.
  *
  * Before a mutating call is dispatched, its record is stored under a key of one cluster-wide
  * session. A process deletes a key only if it has made a line for that call durable in its own log,
  * has counted that line as dropped, or knows that it has not dispatched the call. Any process may
- * therefore recover any key at any time; detecting failures only serves to avoid duplicates. */
+ * therefore recover any key at any time; detecting failures only serves to avoid duplicates.
+ *
+ * The call's journal cannot guarantee a record: it is read only while a client waits, can be
+ * deleted or evicted, and does not say whether a line has reached a file. Syncing a local file
+ * would add a disk write to each call, and lose the record with the disk. An event stream for each
+ * node would serialize its appends, and one long call would hold back its trimming.
+ *
+ * The owner submits the key together with BEGIN, and dispatches when both are committed. After a
+ * handoff, the new owner stores a key of its own. Once a second, each node with a working log
+ * recovers the keys of processes that have not been serving for 1.5 s. Nodes take turns 3 s apart,
+ * so normally only one does.
+ *
+ * The key never gets the outcome. If the owner dies before it has written its line, the only record
+ * says "unknown". Calls that ended just before a crash are logged twice, as are those that are
+ * pending in a restored backup. session_bytes_max bounds the pending records. */
 #ifndef GATEWAY_AUDIT_WRITE_AHEAD_H
 #define GATEWAY_AUDIT_WRITE_AHEAD_H
 

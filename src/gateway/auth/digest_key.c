@@ -1,3 +1,6 @@
+/* The name key never changes, because every session, journal and home directory would otherwise
+ * have to be found under two names. A backup has both keys, so a node also checks who owns the call
+ * that a token names. */
 #include "gateway/auth/digest_key.h"
 
 #include <stdlib.h>

@@ -1,8 +1,12 @@
-/* The entry node's side of a forwarded call (doc/internals/decisions/0019-call-forwarding.md).
+/* The entry node's side of a forwarded call (doc/internals/protocol/call-journal.md).
  *
  * The entry node sends the request to the owner and passes on what the owner relays. Any of these
  * messages can be lost. After a loss it attaches to the call again, and if the owner does not have
- * the call, it consults the journal or sends the request again. */
+ * the call, it consults the journal or sends the request again.
+ *
+ * Messages carry the placement epoch, which the owner checks before it writes BEGIN and again
+ * before it dispatches. BEGIN names only the process. If the instance moves in between, that
+ * process hands the call off with a claim, which proves that it has not dispatched it. */
 #ifndef GATEWAY_CALL_FORWARD_H
 #define GATEWAY_CALL_FORWARD_H
 

@@ -1,6 +1,18 @@
 /* Asks the policy engine of an upstream about a call or its result, and raises ALARM_POLICY_HOOK.
- * execute.c acts on the answer. See doc/internals/decisions/0037-policy-hook.md. HTTP thread only.
- */
+ * execute.c acts on the answer. HTTP thread only.
+ *
+ * An engine can answer the same question differently a moment later, and a client that is told
+ * "denied" concludes that its call did not run. The owner therefore asks in
+ * gateway_call_dispatch(), after a mutating call's BEGIN has been committed, so that only the
+ * execution that won the journal asks. A denial is journaled like any other outcome. Asking earlier
+ * would let two attempts get different answers, and would save no write.
+ *
+ * The call stays in CALL_RUNNING while the engine decides, so cancellation, draining and takeover
+ * work as they do for a slow tool. If the owner fails meanwhile, the outcome is reported as
+ * unknown.
+ *
+ * The protocol is the evaluation request of OpenID AuthZEN 1.0, which OPA and Cerbos serve without
+ * an adapter. The ":result" actions are our own convention. */
 #ifndef GATEWAY_CALL_POLICY_HOOK_H
 #define GATEWAY_CALL_POLICY_HOOK_H
 

@@ -1,5 +1,11 @@
 /* How a task appears to a client with a session (MCP 2025-11-25, "Tasks"). Such a task is a call
- * whose journal is in that session, so no other session can reach it. HTTP thread only. */
+ * whose journal is in that session, so no other session can reach it. HTTP thread only.
+ *
+ * An upstream's task runs as one long call, which the MCP client polls. Its ID never reaches a
+ * client, so ownership, access rules, auditing and at-most-once execution are those of calls.
+ * Forwarding the methods of tasks would need a replicated table of owners, and a translation
+ * between the two forms of tasks. No node adopts the upstream task of a failed node, so it may
+ * finish unobserved. */
 #ifndef GATEWAY_CALL_TASK_H
 #define GATEWAY_CALL_TASK_H
 

@@ -1,6 +1,19 @@
 /* Describes a client's lists with one number, so that any node can tell whether they may have
- * changed. The client keeps the number in its latest event ID, and the cluster stores nothing. See
- * doc/internals/decisions/0055-list-versions.md. HTTP thread only. */
+ * changed. The client keeps the number in its latest event ID, and the cluster stores nothing. HTTP
+ * thread only.
+ *
+ * When a node fails, thousands of clients resume their streams elsewhere. Telling all of them to
+ * list again would overload the other nodes, and telling none would lose changes. The version has
+ * two parts:
+ *
+ * - A keyed digest of the caller's grants, and of the configuration and catalog of each upstream
+ *   that it may use. Every node computes the same one. It also decides who is told of new rules.
+ * - A position in the cluster's change stream, which announces changes to the lists of a session's
+ *   or user's own instances. A node assumes a change wherever it has not seen that stream.
+ *
+ * The version only decides on notifications; access is checked on every request. Storing it in the
+ * session would take a commit for each session. A revision number would miss a server that changes
+ * its own tools, and hashing the lists would cost almost as much as sending them. */
 #ifndef GATEWAY_CATALOG_LIST_VERSION_H
 #define GATEWAY_CATALOG_LIST_VERSION_H
 

@@ -1,5 +1,17 @@
 /* Health check and metrics endpoints for load balancers, supervisors and monitoring. See
- * doc/reference/http.md. */
+ * doc/reference/http.md.
+ *
+ * A probe must not wait behind calls, or a load balancer would remove an overloaded node and
+ * overload the next. Longer checks would only move that point. So each queue lets probes pass:
+ *
+ *   the accept backlog   is emptied in each loop iteration while slots are free
+ *   TLS handshakes       take turns by address, and a balancer marks its checks with an ALPN name
+ *   new requests         get one time slice per iteration, for which a probe does not wait
+ *   thread messages      have a separate lane for /readyz queries and replies to probes
+ *
+ * A probe still passes through both loops, so it fails if either is blocked. A separate thread or
+ * port would have to infer that. Anyone can send probes, so they never suspend other work, and the
+ * ALPN name only reorders the handshakes of its sender's address. */
 #ifndef GATEWAY_FRONTEND_PROBES_H
 #define GATEWAY_FRONTEND_PROBES_H
 

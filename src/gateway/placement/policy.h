@@ -3,7 +3,7 @@
  * over the peer channel, whether it is draining and whether it can start each of its upstreams.
  *
  * The choice is advisory and may rest on outdated advertisements. placement.c makes it binding. All
- * functions run on the HTTP thread. See doc/internals/protocol/call-journal.md. */
+ * functions run on the HTTP thread. */
 #ifndef GATEWAY_PLACEMENT_POLICY_H
 #define GATEWAY_PLACEMENT_POLICY_H
 

@@ -1,5 +1,19 @@
-/* The base revision of a document, which keeps an outdated copy from undoing later changes. See
- * doc/internals/decisions/0053-base-revisions.md. HTTP thread only. */
+/* The base revision of a document, which keeps an outdated copy from undoing later changes. HTTP
+ * thread only.
+ *
+ * `show` adds "baseRevision": "NUMBER-VERSION-COPY", which the coordinator of a change removes and
+ * checks. NUMBER is the revision in force. VERSION is the random ID of the commit that last
+ * replaced that part or, before the first revision, a digest of the masked document. COPY is random
+ * for each output, and a revision records from which copy each part came.
+ *
+ * A file is accepted if the part in force has its version, or came from its copy. The commit is a
+ * compare-and-set, so only one of two concurrent copies wins. This prevents accidents, and is not
+ * access control: anyone can delete the key.
+ *
+ * Numbers alone would not do, because a restored backup reuses them. Neither would contents, which
+ * equal the base again after a rollback, nor authors, who share accounts. `apply` does not write
+ * the new base into the file, which may be read-only or open in an editor. The base is not a
+ * comment, so that jq can edit the file. */
 #ifndef GATEWAY_REVISION_BASE_H
 #define GATEWAY_REVISION_BASE_H
 

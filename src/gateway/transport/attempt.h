@@ -1,5 +1,26 @@
 /* Decides whether the call in a request may have run, either through this request or through an
- * earlier attempt. See doc/internals/decisions/0040-resends.md. HTTP thread only. */
+ * earlier attempt. HTTP thread only.
+ *
+ * A node reads the journal last, so authentication, access rules and limits can reject the resend
+ * of a call that has run. Clients repeat a call after 401 or 404 without reading the error, and the
+ * repetition has a new key. A rejection therefore becomes "Outcome unknown" unless there is one of
+ * two proofs: the request is a first attempt, as load balancers say in Erlmcp-Attempt, or it has
+ * won BEGIN. Code that rejects a call gives only the cause and advice, and mcp/effect.h adds the
+ * claim.
+ *
+ * The absence of a journal is no proof, because the first attempt may still be on its way to the
+ * log. Reading the journal first would need a valid credential and a quorum. Letting a rejected
+ * resend write BEGIN would let callers without access cause writes. A warning on every denial would
+ * teach a model that its forbidden call may have happened.
+ *
+ * The header is honored from any address, because the chart and Compose trust no proxy by default.
+ * A forged "first" misleads only its sender. A forged "again" lets it look for its own journals, at
+ * the rate that is allowed for resuming streams; its denials are logged as unknown, but still
+ * counted.
+ *
+ * To reject a possible resend without a valid credential, a node scans up to 64 KiB of its body
+ * (mcp/skim.h). The event IDs of a mutating call end with its JSON-RPC ID, because nothing else
+ * identifies a resumption's request once the journal is gone. */
 #ifndef GATEWAY_TRANSPORT_ATTEMPT_H
 #define GATEWAY_TRANSPORT_ATTEMPT_H
 

@@ -1,6 +1,35 @@
 /* The records of identical calls are the keys of one internal session, whose ID is derived from the
  * principal and digest_call(). A key is the ID of the session that has a call's journal, and its
- * value is a struct stored_record in native byte order. */
+ * value is a struct stored_record in native byte order.
+ *
+ * Each of these parts upholds a guarantee. Without it:
+ *
+ * - The log index in each renewal: a crashed node's last renewal passes for an open stream.
+ * - The holder in a record, and keeping the record of an answered reissue: a load balancer's resend
+ *   of a reissue runs.
+ * - Taking one's own record along in a resend or with a requestState: an answered call stays lost,
+ *   and a new call gets its result.
+ * - Treating a hang-up at a fenced, unready, paused or exiting node as a loss: the load balancer's
+ *   disconnect cancels the call, and the reissue runs.
+ * - Canceling only after the record has been removed: the old entry node cancels a call that a
+ *   reissue has claimed.
+ * - Repeating a write under the same request ID: a renewal with an unknown outcome makes an open
+ *   stream look lost.
+ * - Sorting the keys of the arguments: a model's retry with another order of keys runs.
+ * - The note: the model takes an earlier result for a new execution.
+ *
+ * These alternatives do not work as well:
+ *
+ * - Ending the response every 15 seconds with input_required. A client need not continue, and the
+ *   official Go SDK returns such a result as an empty success.
+ * - Event IDs on sessionless streams. A client that follows the protocol would still reissue the
+ *   call.
+ * - Holding the headers longer. Clients and HAProxy give up after 60 seconds, and the supplied
+ *   nginx configuration after 20.
+ * - A replicated table, which one user could fill for everyone. An internal session is charged to
+ *   its principal.
+ * - Asking the entry node whether its stream is open. A node that is cut off does not answer, so
+ *   the timeout would still be needed. */
 #include "gateway/transport/reissue.h"
 
 #include <assert.h>

@@ -7,7 +7,7 @@
  * next identical call of the same principal, the *reissue*, claims it with a compare-and-set and
  * attaches to that journal instead of running.
  *
- * See doc/internals/decisions/0056-reissued-calls.md. The functions accept any request. */
+ * See doc/internals/protocol/call-journal.md. The functions accept any request. */
 #ifndef GATEWAY_TRANSPORT_REISSUE_H
 #define GATEWAY_TRANSPORT_REISSUE_H
 

@@ -1,12 +1,18 @@
 /* Restart IDs: SSE event IDs that contain a read-only request, so that its client can resume the
- * response at any node although the call has no journal
- * (doc/internals/decisions/0023-restart-ids.md). Performs no I/O.
+ * response at any node although the call has no journal. Performs no I/O.
  *
  *   r-OWNER-REQUEST_SUFFIX
  *
  * OWNER is the node process that runs the call, in hexadecimal. REQUEST is the client's own message
  * in Base64, and SUFFIX makes the ID unique. A GET with such a Last-Event-ID is processed like a
- * POST of REQUEST with the new credential, so nothing in the ID needs to be trusted. */
+ * POST of REQUEST with the new credential, so nothing in the ID needs to be trusted.
+ *
+ * A journal would triple the CPU time of such a call, and merely delaying it would lose failover
+ * for clients whose load balancer does not retry. The price is that a call whose connection breaks
+ * in its first second runs again, even if its owner is alive, with a new request ID and against the
+ * caller's limits. A cancellation ends both attempts, but not one that starts after it. An attempt
+ * that waits for input without a client is stopped once another has one, so the user may be asked
+ * twice. */
 #ifndef GATEWAY_TRANSPORT_RESTART_H
 #define GATEWAY_TRANSPORT_RESTART_H
 

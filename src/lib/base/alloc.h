@@ -1,8 +1,8 @@
 /* Allocation that succeeds or aborts the process, so that callers need no error path.
  *
- * These functions never return NULL, and work on any thread. Release their results with free().
- * If an input can make the size large, use a buf, an arena or plain malloc() instead, and return
- * the error. doc/internals/decisions/0042-json.md has the rule and its reasons. */
+ * These functions never return NULL, and work on any thread. Release their results with free(). If
+ * an input can make the size large, use a buf, an arena or plain malloc() instead, and return the
+ * error. "Memory" in doc/internals/architecture.md has the reasons. */
 #ifndef LIB_BASE_ALLOC_H
 #define LIB_BASE_ALLOC_H
 

@@ -1,3 +1,6 @@
+/* A scope ends with its block, so a forgotten one causes a crash without a suspect instead of
+ * blaming whoever came before. It copies its names, because the request may be freed while it is
+ * open. */
 #include "lib/base/input_source.h"
 
 #include <stdatomic.h>

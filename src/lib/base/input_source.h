@@ -2,7 +2,7 @@
  *
  * Code that takes up the input of a client or an upstream opens a scope, which ends with its block.
  * The innermost scope counts. Each thread has its own scopes, and outside them there is no suspect.
- * doc/internals/decisions/0047-quarantine.md has the design. */
+ * quarantine.h describes what happens to a suspect. */
 #ifndef LIB_BASE_INPUT_SOURCE_H
 #define LIB_BASE_INPUT_SOURCE_H
 

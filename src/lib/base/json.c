@@ -1,3 +1,10 @@
+/* The accessors of strings are replaced under their own names, so that the obvious code is the safe
+ * code. Otherwise a tool named 1e3, which is an opaque number, would pass for a string. A node type
+ * of our own would break Jansson's copying, comparing and freeing, and wrapping the text in an
+ * array or an object would only move the confusion to that type.
+ *
+ * Hundreds of insertions ignore their result. If one failed for want of memory, the node could
+ * store or decide on a document that lacks a member, such as a rule without its constraint. */
 #include "lib/base/json.h"
 
 #include <stdlib.h>

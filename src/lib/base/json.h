@@ -8,7 +8,7 @@
  * 2. A failed allocation aborts the process, so a document never lacks a member for want of memory.
  *    An insertion can still fail if it is given NULL or invalid UTF-8.
  *
- * doc/internals/decisions/0042-json.md has the reasons. */
+ * json.c has the reasons. */
 #ifndef LIB_BASE_JSON_H
 #define LIB_BASE_JSON_H
 

@@ -3,7 +3,19 @@
  * This module performs no I/O. Its input is the history of crashes, one JSON object per line, to
  * which lib/os/crash_report.c appends. A quarantine can begin only when the process starts. After
  * quarantine_load(), any thread may therefore ask what is refused, while one thread does the rest.
- */
+ *
+ * Failover assumes that nodes fail independently, but input that crashes one node crashes the next
+ * one too. Fewer retries would not help, because a single retry costs three nodes their quorum. The
+ * history is not replicated, since that would need a quorum just when the crashes have taken it
+ * away.
+ *
+ * A source is refused only after two crashes, because damaged memory can fail later, on a
+ * bystander's input. Addresses and the shared token are never refused, or one client could lock out
+ * everyone who shares them. A refusal has the status 429: after 503, a load balancer would take the
+ * request to the other nodes, and after 403, clients would sign in again.
+ *
+ * upstreams_disabled is a quarantine of all upstreams that does not expire. The configuration is
+ * still loaded, so that `apply` can compare and validate it. */
 #ifndef LIB_BASE_QUARANTINE_H
 #define LIB_BASE_QUARANTINE_H
 

@@ -1,3 +1,7 @@
+/* This parser reads input from anyone, before authentication, so it uses a library in which others
+ * look for defects too. llhttp never sees a body. It also parses RTSP, ICE, HTTP/0.9 and the
+ * preface of HTTP/2, and hardly checks the host of a target in absolute form, so this file
+ * restricts the protocol, the method and the target itself. */
 #include "lib/http/head.h"
 
 #include <assert.h>

@@ -1,6 +1,6 @@
 /* Strict parser for the head (request line and headers) of an HTTP/1.1 request (RFC 9112).
  *
- * llhttp splits the head, with none of its lenient options (decision 0045). Nothing that affects
+ * llhttp splits the head, with none of its lenient options (see head.c). Nothing that affects
  * framing is left to it. Bare CR or LF, folded headers, control characters, and whitespace in or
  * after header names are rejected here. Body framing is also decided here: either one numeric
  * Content-Length or "chunked" as the only transfer coding, never both.

@@ -1,3 +1,5 @@
+/* libuv's listener is not used, because it drains the entire accept queue in one iteration, and
+ * stops for good if a connection cannot be accepted. */
 #include "lib/net/listener.h"
 
 #include <assert.h>

@@ -8,7 +8,24 @@
  *   version 0.6.0 build ID HEX
  *   request ID method METHOD   (if the thread was handling one)
  *
- * doc/internals/decisions/0032-crash-reports.md has the design. */
+ * A node's memory holds every user's credentials, so it writes backtraces instead of a core dump.
+ * The thread that receives a fatal signal interrupts all others, and each records its own stack and
+ * stops. Unwinding from another process would need ptrace, which a non-dumpable node does not
+ * permit.
+ *
+ * Peers fail over as soon as the process has exited, so a report must not wait for a disk or a
+ * pipe. Each destination is written by a short-lived process that shares the node's memory but
+ * closes its sockets. The node waits at most 200 ms for the stacks, and 200 ms for the writers.
+ *
+ * The unwinder is that of backtrace(), loaded at startup. It then allocates nothing, and takes no
+ * lock with glibc 2.35 or later. If it blocks on an older system, any stopped thread ends the
+ * process after a second. If it faults on a damaged stack, the frames found so far are kept. Frame
+ * pointers would lose the caller of a C library function, and libgcc's unwinder would require glibc
+ * 2.35.
+ *
+ * A separate thread reports an event loop that makes no progress. It interrupts only the loops,
+ * since a signal could fail a system call of the storage threads. It does not end the process,
+ * because the stall may be temporary. */
 #ifndef LIB_OS_CRASH_REPORT_H
 #define LIB_OS_CRASH_REPORT_H
 

@@ -1,11 +1,20 @@
 /* Keeps a file system that hangs, such as an NFS mount without its server, from stopping an event
- * loop. See doc/internals/decisions/0049-paths-that-hang.md.
+ * loop. All nodes share their mounts, so one such file could stop the whole cluster.
  *
  * On a thread that has called path_io_set_wait_budget(), each operation runs on a helper thread.
  * The caller waits while the helper is runnable, but only briefly while it sleeps in the kernel.
  * The operation is then overdue: it fails with ETIMEDOUT, and so does every repetition, at once,
  * until the helper returns. Its late result answers repetitions for PATH_IO_LATE_RESULT_MS, so that
- * a slow file works on a retry. On other threads, operations simply block. */
+ * a slow file works on a retry. On other threads, operations simply block.
+ *
+ * Files are read deep inside synchronous code, where callbacks would give each caller a new state.
+ * Waiting instead costs one short pause when a hang begins. A plain timeout would make healthy
+ * files fail on a busy machine. The node's loop cannot afford even that pause, so it leaves such
+ * paths to workers.
+ *
+ * posix_spawn() returns only after the exec. A helper therefore starts a program with vfork(), and
+ * the child announces its ID before it touches a path. If it then hangs, it counts as started, and
+ * the usual timeouts kill it. */
 #ifndef LIB_OS_PATH_IO_H
 #define LIB_OS_PATH_IO_H
 

@@ -2,7 +2,9 @@
  *
  * The watchdog is a separate process that waits for the parent to exit, then sends SIGKILL to every
  * registered process group. Each subprocess has its own group. All functions that take a watchdog
- * do nothing if it is NULL. */
+ * do nothing if it is NULL.
+ *
+ * PR_SET_PDEATHSIG would reach only direct children. */
 #ifndef LIB_OS_SUBPROCESS_WATCHDOG_H
 #define LIB_OS_SUBPROCESS_WATCHDOG_H
 

@@ -7,7 +7,9 @@
  *   1. ping. If it succeeds, the error concerned only the original request.
  *   2. initialize. If it fails too, the server or the credentials are at fault.
  *   3. DELETE of the session that this created.
- *   4. A request that has worked before. If it fails, the session is lost. */
+ *   4. A request that has worked before. If it fails, the session is lost.
+ *
+ * The check cannot show when the session was lost, so it permits no resend. */
 #ifndef MCP_CLIENT_SESSION_CHECK_H
 #define MCP_CLIENT_SESSION_CHECK_H
 

@@ -1,4 +1,7 @@
-/* The features that are built into the programs. */
+/* The features that are built into the programs.
+ *
+ * The list is explicit, rather than collected by the linker, because it also gives the order of
+ * startup. */
 #ifndef NODE_FEATURE_LIST_H
 #define NODE_FEATURE_LIST_H
 

@@ -1,4 +1,21 @@
-/* Raises alarms if the data directory of a running node disappears or its disk is slow or hangs. */
+/* Raises alarms if the data directory of a running node disappears or its disk is slow or hangs.
+ *
+ * A frozen file system blocks writers without an error, and a blocked loop would look like a
+ * partition. Workers therefore write the Raft log (replication/consensus/aio_interpose.c), and
+ * background threads write log lines, the flight recorder and peers' boot counters
+ * (lib/os/async_writer.h). A watchdog could not end a process that is blocked on a disk, and
+ * container engines disable io_uring.
+ *
+ * The term, the vote and the identity are still written on the loop, so a node with a stalled disk
+ * abstains from elections. An election that starts before the stall is detected blocks the node. So
+ * does a shutdown, in which libraft deletes its unused segments.
+ *
+ * Home directories are in the data directory by default, so a new upstream process can block too.
+ * upstream/process/pool.c detects that in the process's state and moves the instance, and new
+ * instances avoid a node with ALARM_DISK_HANGS. A process that blocks after its handshake, or in a
+ * thread other than its first, is left to its timeout, as is a shared upstream. If the node stops
+ * applying entries before the instance has moved, a waiting mutating call gets "Outcome
+ * unknown". */
 #ifndef NODE_WATCH_DATA_WATCH_H
 #define NODE_WATCH_DATA_WATCH_H
 

@@ -5,7 +5,18 @@
  *
  * A member whose disk is older than what it previously reported (after a restored backup or a lost
  * write) has forgotten votes or log entries that other nodes rely on. A peer that detects this
- * sends it the evidence, and the member restarts as a new incarnation. */
+ * sends it the evidence, and the member restarts as a new incarnation.
+ *
+ * An incarnation is a random Raft ID that is tied to a disk. A node with an empty disk needs a new
+ * one, because it could otherwise vote twice in one term. The new one becomes a voter before the
+ * old one is removed, so that the member's name stays in the configuration, where any later leader
+ * recognizes it. Messages for the old incarnation never reach the new one.
+ *
+ * The evidence of a rollback is a lower or repeated boot counter, missing committed entries, or an
+ * empty disk of an incarnation that has had data. A false report would discard a healthy log, so
+ * the evidence on disk consists of facts that no truncation, crash or older release can invalidate.
+ * A record of the last synced index would be more exact, but would need a second sync for each
+ * write. */
 #ifndef REPLICATION_CLUSTER_ADMISSION_H
 #define REPLICATION_CLUSTER_ADMISSION_H
 

@@ -11,7 +11,12 @@
  * be needed to elect one.
  *
  * A record is never modified or proposed twice under one ID, so the two sides of a partition cannot
- * bootstrap separately. See doc/internals/decisions/0002-bootstrap-and-identity.md. */
+ * bootstrap separately.
+ *
+ * A new record is created only if every member reports on its current link that it is empty. If its
+ * creator crashes, it sends the same record after restarting. The record is withheld from
+ * incarnations that are no longer voters or were ever seen with data. An operator can also
+ * bootstrap with a majority of the expected members. */
 #ifndef REPLICATION_CLUSTER_BOOTSTRAP_H
 #define REPLICATION_CLUSTER_BOOTSTRAP_H
 

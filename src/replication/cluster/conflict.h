@@ -5,7 +5,11 @@
  * every member raises ALARM_LOG_CONFLICT. If that leader serves, a majority shares its log, and the
  * member fences itself until an operator readmits it. A leader without a majority fences nobody.
  * The fenced member neither exits nor resyncs, because its log may be the only copy of acknowledged
- * writes. */
+ * writes.
+ *
+ * Fencing at the first contradiction would let one damaged leader fence a healthy majority.
+ * Detection compares indexes and terms, because a hash chain would change the log format and the
+ * protocol; doc/internals/safety.md lists what that misses. */
 #ifndef REPLICATION_CLUSTER_CONFLICT_H
 #define REPLICATION_CLUSTER_CONFLICT_H
 

@@ -10,8 +10,12 @@
  * other open. To verify this, both nodes exchange the endpoints that they observe. A node that
  * detects an exit notifies all other peers.
  *
- * See doc/internals/decisions/0011-crash-detection.md for the safety argument and for what does not
- * count as evidence. */
+ * See doc/internals/safety.md for the safety argument and for what does not count as evidence.
+ *
+ * A digest of the handshake's challenges ties the liveness connection to its link, and the random
+ * ID in that link's messages identifies the process. Promises are released only if that process led
+ * the current term. If a process that was declared dead answers a later message, the node raises
+ * ALARM_WRONGLY_DECLARED_DEAD and uses only timeouts from then on. */
 #ifndef REPLICATION_CLUSTER_CRASH_DETECTOR_H
 #define REPLICATION_CLUSTER_CRASH_DETECTOR_H
 

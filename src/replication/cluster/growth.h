@@ -6,8 +6,15 @@
  *
  * A sole voter needs no election, so nothing in Raft stops an old copy of its disk from leading,
  * although the cluster may have grown since. It therefore listens to its seeds before it admits or
- * serves, and it must not disturb the real majority. See doc/internals/decisions/0007-members.md.
- */
+ * serves, and it must not disturb the real majority.
+ *
+ * It exchanges no Raft messages while it listens. It gives up for good if a peer reports another
+ * leader, or a commit index beyond its own log. It pauses while a live node of the same cluster is
+ * missing from its configuration, and sends such a node neither its lease nor a removal notice.
+ * Once it meets another serving leader, it records a log conflict, which survives a restart.
+ *
+ * Its own lease is endless, but ends with the configuration. The copy that it sends to a learner or
+ * standby therefore lasts no longer than an election timeout. */
 #ifndef REPLICATION_CLUSTER_GROWTH_H
 #define REPLICATION_CLUSTER_GROWTH_H
 

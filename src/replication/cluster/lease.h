@@ -10,7 +10,17 @@
  * lease therefore expires at least lease_guard_us before another leader can be elected.
  *
  * The lease does not authorize replies; confirmation rounds do (rounds.h). It only ensures that a
- * node starts rejecting requests on time. */
+ * node starts rejecting requests on time.
+ *
+ * - A promise counts only for the current leader, term and link. Promises to a process that is
+ *   known to be dead are void (crash_detector.h).
+ * - A restarted node neither votes nor campaigns for the maximum promise duration, which is stored
+ *   in the identity file. Nodes that are configured with a longer one are rejected.
+ * - A leadership transfer overrides promises, so the leader first releases its lease for the rest
+ *   of the term. If the transfer fails, it keeps trying members that reach a majority until a new
+ *   term starts.
+ * - The lease is computed from the current role, so stepping down ends it at once. Followers
+ *   consider their copies valid until they are notified. */
 #ifndef REPLICATION_CLUSTER_LEASE_H
 #define REPLICATION_CLUSTER_LEASE_H
 

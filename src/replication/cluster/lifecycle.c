@@ -183,7 +183,8 @@ bool lifecycle_quorum_is_stalled(const struct cluster *c, const struct raft_view
 /* Extend an expired countdown unless this node has observed a partition for the whole delay.
  *
  * Late heartbeats suffice for fencing, which ends by itself. A shutdown does not, and on starved
- * processors or slow disks, the heartbeats within a majority are late too (decision 0050). */
+ * processors or slow disks, the heartbeats within a majority are late too. "Timeouts and
+ * failure detection" in doc/internals/safety.md has the rule. */
 static void postpone_countdown(struct cluster *c)
 {
 	const int64_t delay_us = c->config.shutdown_delay_us;

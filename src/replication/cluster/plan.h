@@ -3,7 +3,15 @@
  * Each step is derived from the Raft configuration, which also stores the plan. A new leader
  * therefore resumes where the old one stopped, and each step runs once. A node is added as a
  * learner and promoted when it has caught up; only then is another removed. A step that would leave
- * too few voters up is delayed (doc/internals/decisions/0007-members.md). */
+ * too few voters up is delayed.
+ *
+ * A plan is a placeholder server with libraft's spare role and a reserved name, so it is
+ * replicated, rolled back and snapshotted with the changes that it makes. A configuration has at
+ * most 16 entries: 15 members and one plan.
+ *
+ * A removal also waits while another voter has missed more than four heartbeats. A promotion starts
+ * only when the learner is within 256 entries of the leader, because libraft accepts no other
+ * change while one is pending. */
 #ifndef REPLICATION_CLUSTER_PLAN_H
 #define REPLICATION_CLUSTER_PLAN_H
 

@@ -22,7 +22,7 @@ struct raft_member {
 };
 
 /* Kinds of multi-step membership change. The plan is stored as an entry of the Raft configuration
- * so that a new leader can resume it (doc/internals/decisions/0007-members.md). */
+ * so that a new leader can resume it (plan.h). */
 enum plan_kind {
 	PLAN_NONE,
 	PLAN_JOIN,     /* add subject as a voter */

@@ -2,7 +2,11 @@
  *
  * Such a member still votes, replies and applies committed entries, so it appears healthy. It does
  * not count toward the commit quorum, however, so one more failure can block all writes. Every node
- * therefore monitors the stored index and the disk space flag in each member's heartbeats. */
+ * therefore monitors the stored index and the disk space flag in each member's heartbeats.
+ *
+ * A disk is stalled if its log has been behind for a second without growing. If that keeps the
+ * member from applying entries, it rejects clients, and its peers treat it as failed for MCP
+ * calls. */
 #ifndef REPLICATION_CLUSTER_STALLED_DISK_H
 #define REPLICATION_CLUSTER_STALLED_DISK_H
 

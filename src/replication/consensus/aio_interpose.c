@@ -7,8 +7,11 @@
  * deferred to the reaper thread, and io_submit() from the event loop is redirected to a worker. A
  * libraft version that does not use syscall() is unaffected.
  *
- * The reaper is a process-wide global, because syscall() has no context argument. For rationale and
- * alternatives, see doc/internals/decisions/0010-contexts.md. */
+ * The reaper is a process-wide global, because syscall() has no context argument.
+ *
+ * libraft's RWF_NOWAIT submissions still block on a frozen file system, so they get EAGAIN, which
+ * makes libraft use its worker. A disk backend of our own would reimplement all storage to avoid
+ * two calls. */
 #include <assert.h>
 #include <dlfcn.h>
 #include <errno.h>

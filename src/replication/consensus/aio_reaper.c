@@ -10,8 +10,8 @@
  * nothing in flight; all others are destroyed synchronously. A context is untracked before
  * io_destroy(), because the kernel may reuse its ID during that call.
  *
- * The events come from aio_interpose.c. This is purely an optimization. For rationale and
- * alternatives, see doc/internals/decisions/0010-contexts.md. */
+ * The events come from aio_interpose.c. This is purely an optimization. Larger segments would only
+ * make the stalls rarer, and would penalize startup and small disks. */
 #include "replication/consensus/aio_reaper.h"
 
 #include <assert.h>

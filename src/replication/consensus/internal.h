@@ -7,7 +7,129 @@
  * (outbox.c); and to clear the synthetic leader at startup (commit_checkpoint.c).
  *
  * Every call into libraft is enclosed in libraft_enter() and libraft_leave(). After libraft
- * returns, process_state_changes() inspects its state and invokes the application's callbacks. */
+ * returns, process_state_changes() inspects its state and invokes the application's callbacks.
+ *
+ * Workarounds for libraft 0.22.1
+ *
+ * libraft mishandles some network and disk faults. We use it unchanged, with its disk backend, and
+ * work around them here. Review all of these when you upgrade it. aio_interpose.c, segment.c and
+ * the following functions describe their defects:
+ *
+ *   receive.c     clamp_leader_commit(), next_batch_length(), commit_previous_config_change(),
+ *                 deliver_vote_request()
+ *   validate.c    trim_compacted_entries()
+ *   outbox.c      sanitize_stale_term_reply(), postpone_timeout_now(),
+ *                 send_heartbeat_for_snapshot(), follows_pending_snapshot()
+ *   timer.c       election_timer_before_tick()
+ *   tick.c        release_learner_vote()
+ *   storage.c     undo_partial_bootstrap(), check_segment_retry()
+ *   log_verify.c  find_interrupted_truncation()
+ *   log_writer.c  close_backend()
+ *
+ * The other defects are:
+ *
+ *   Previously matched index is rejected
+ *       effect:     Leader aborts
+ *       workaround: validate.c: check_append_result()
+ *   Failed membership request is retained
+ *       effect:     Dangling pointer
+ *       workaround: change.c: change_submit()
+ *   Barriers contain eight uninitialized bytes
+ *       effect:     Divergent logs, memory disclosure
+ *       workaround: Zero them
+ *   Rejected pre-vote echoes the candidate's term
+ *       effect:     Endless campaigning
+ *       workaround: outbox.c: filter_and_send()
+ *   Follower keeps its old leader in a new term
+ *       effect:     Invalid promise
+ *       workaround: internal.c: consensus_leader_id()
+ *   Timeouts of 150 and 15 ms count as test values
+ *       effect:     Timeouts tripled
+ *       workaround: consensus.c: configure_raft()
+ *   Restarted sole voter reuses its term
+ *       effect:     Two leaderships in one term
+ *       workaround: raft_io.c raises the term
+ *   Snapshot arrives during creation or installation
+ *       effect:     Null pointer or leak
+ *       workaround: validate.c: check_snapshot()
+ *   Each rejected heartbeat starts another transfer
+ *       effect:     Link flooded
+ *       workaround: validate.c, outbox.c
+ *   Newer snapshot is sent with stale term and address
+ *       effect:     Follower records wrong term
+ *       workaround: snapshot_record.h: send it at once, from memory
+ *   Snapshot to send is missing or unreadable
+ *       effect:     Abort, invalid free
+ *       workaround: snapshot_record.h: send it at once, from memory
+ *   Corrupt metadata is skipped
+ *       effect:     Older state loaded
+ *       workaround: log_verify.c: check_snapshot()
+ *   Snapshot during an uncommitted configuration change
+ *       effect:     Stale quorum after restart
+ *       workaround: Defer the snapshot
+ *   Disk full after election or promotion
+ *       effect:     Abort
+ *       workaround: Threshold 0, consensus_disk_full()
+ *   Write retry uses the wrong pointer
+ *       effect:     Memory corruption
+ *       workaround: storage.c: trace_cb() reports, never retries
+ *   Write fails while the backend closes
+ *       effect:     Crash or endless close
+ *       workaround: node/stop.c: node_abandon_storage()
+ *   Snapshot, term or vote write fails
+ *       effect:     Abort
+ *       workaround: raft_io.c reports, never completes
+ *   Open segment corruption counts as a torn write
+ *       effect:     Entries lost or misindexed
+ *       workaround: log_writer.c, log_verify.c
+ *   Open segments lack their first index
+ *       effect:     Entries misindexed after a lost segment
+ *       workaround: entry_index.c, log_verify.c
+ *   Queued batches share one write
+ *       effect:     Apparent corruption after power loss
+ *       workaround: log_writer.c submits one at a time
+ *   Each queued append copies the buffer
+ *       effect:     Stall after a full disk
+ *       workaround: log_writer.c submits one at a time
+ *   Truncation removes oldest segments first
+ *       effect:     Gap after a crash
+ *       workaround: Reject the log and rejoin
+ *   Term and vote lack checksums
+ *       effect:     Double vote
+ *       workaround: metadata_checksum.c
+ *   Rejected write stays queued
+ *       effect:     Use after free, hanging close
+ *       workaround: log_writer.c: requeue_appends(), node/stop.c
+ *   Commit index is not persisted
+ *       effect:     Replaying 100 MB stalls the loop for 1 s
+ *       workaround: commit_checkpoint.c: saved every second or 16 MiB, replayed at startup
+ *   Inconsistent files load
+ *       effect:     Abort
+ *       workaround: validate.c: validate_loaded_state()
+ *
+ * As a result, a node sends nothing after a disk failure. Persisting a term or vote takes a second
+ * write and sync, for the checksum; after a crash between the two, the update was never sent, and
+ * is rolled back. A running node rejects writes while its disk is full, and a node cannot start
+ * with a full disk.
+ *
+ * The version is pinned, and linked statically because the shared library does not export its
+ * version. Earlier releases can elect two leaders in one term. A later one could silently disable a
+ * workaround, because they rely on more than the API: the fields named above, the log trail
+ * (internal.c), the text of trace messages (storage.c), and libraft's calls to syscall() and
+ * posix_fallocate(). snapshotter_repair() also takes a second snapshot at the same index, which
+ * libraft handles correctly but has an assertion against.
+ *
+ * The alternatives are worse:
+ *
+ * - Only a fork would remove the defects of the core, which has the most. Fork it only if a defect
+ *   cannot be handled from outside. Another Raft library would trade known defects for unknown
+ *   ones, and probably prevent a rolling upgrade.
+ * - A port to raft_step() would need a new disk model in the simulator. Like a disk backend of our
+ *   own, it would add hundreds of lines and fix no fault that a user can see.
+ * - An embedded database must never silently lose an acknowledged entry. After a flipped bit,
+ *   SQLite 3.40 in WAL mode loses entries and LMDB 0.9.24 returns wrong data, so both would still
+ *   need our checks. RocksDB 7.8 can be configured to report the damage, but is large and uses no
+ *   less CPU time. Each would also need a conversion of the data, with no rollback in place. */
 #ifndef REPLICATION_CONSENSUS_INTERNAL_H
 #define REPLICATION_CONSENSUS_INTERNAL_H
 

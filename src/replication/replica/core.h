@@ -8,7 +8,7 @@
  *
  * A read starts with core_read(). The leader records its commit index and confirms its leadership
  * in one round for all waiting reads. Once this node has applied that index, the callback runs and
- * may query the store. See doc/internals/decisions/0001-confirmed-replies.md. */
+ * may query the store. See replication/cluster/rounds.h. */
 #ifndef REPLICATION_REPLICA_CORE_H
 #define REPLICATION_REPLICA_CORE_H
 

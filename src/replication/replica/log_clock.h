@@ -5,7 +5,11 @@
  * no leader. It also excludes time in which the leader's process was suspended, since no client was
  * served then.
  *
- * Performs no I/O; the caller supplies both times. */
+ * Performs no I/O; the caller supplies both times.
+ *
+ * On wall clocks, one bad NTP response could expire sessions on every node. The log clock also
+ * omits up to 10 s for each change of leader, at most half of that leader's term, and the time in
+ * which disks accept no writes. All of this only extends lifetimes. */
 #ifndef REPLICATION_REPLICA_LOG_CLOCK_H
 #define REPLICATION_REPLICA_LOG_CLOCK_H
 

@@ -3,7 +3,11 @@
  * search in contiguous memory, and no array is large enough for resizing to cause a stall.
  *
  * IDs are random, so sub-buckets fill evenly: about 122 entries each at one million objects.
- * Non-random IDs affect only performance. */
+ * Non-random IDs affect only performance.
+ *
+ * A bucket is also the unit of comparison and transfer. Its digest is a sum of hashes, which is
+ * updated in constant time; computing it again detects memory corruption. Snapshots copy single
+ * objects on write, because copying whole buckets retains about four times as much memory. */
 #ifndef REPLICATION_STORE_BUCKET_H
 #define REPLICATION_STORE_BUCKET_H
 

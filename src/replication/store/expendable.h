@@ -3,7 +3,9 @@
  * the same events. Private to the store.
  *
  * The marks are in the streams (struct expendable). The queues that order them, one for the store
- * and one per principal, are derived and not part of a snapshot. */
+ * and one per principal, are derived and not part of a snapshot.
+ *
+ * A sweep by the leader would need headroom, and would still reject results in a burst. */
 #ifndef REPLICATION_STORE_EXPENDABLE_H
 #define REPLICATION_STORE_EXPENDABLE_H
 

@@ -1,5 +1,10 @@
 /* Applies the lifetimes (struct lifetime) of keys and streams, and deletes those that are over.
- * Private to the store. */
+ * Private to the store.
+ *
+ * Lifetimes are in the store because a timer in a node's memory is lost with that node. They run on
+ * the log clock, which stops during an outage, so they govern only deletion: credentials are
+ * refused by their wall-clock expiry. A log that began at state version 1 has records without a
+ * lifetime, whose retention starts with its upgrade entry. */
 #ifndef REPLICATION_STORE_LIFETIME_H
 #define REPLICATION_STORE_LIFETIME_H
 

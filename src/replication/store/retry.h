@@ -7,7 +7,12 @@
  *
  * Identifiers are scoped to a session. A create has no session yet, so its request ID must be 128
  * random bits. The result of a delete is always kept in the request ID table, because the session's
- * own results are deleted with it. */
+ * own results are deleted with it.
+ *
+ * With global identifiers, clients could receive each other's results. Unlike in the Raft thesis,
+ * 6.3, a client need not report its lowest unanswered number. Request IDs share one table of a
+ * fixed size, because a table for each session would be too small for a busy one, or unbounded in
+ * total. A retry executes again once its request ID has been evicted. */
 #ifndef REPLICATION_STORE_RETRY_H
 #define REPLICATION_STORE_RETRY_H
 

@@ -5,7 +5,11 @@
  * is aborted or has been idle for UPLOAD_IDLE_MS.
  *
  * Knowing an upload's random ID is sufficient to write to it. Its full length counts against the
- * store limit from the first part. */
+ * store limit from the first part.
+ *
+ * Commands are small so that they cannot delay heartbeats. A command consumes its upload even if it
+ * fails; otherwise a late part and a late retry could execute a command that was reported as
+ * rejected. */
 #ifndef REPLICATION_STORE_UPLOAD_H
 #define REPLICATION_STORE_UPLOAD_H
 

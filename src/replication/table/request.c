@@ -1,3 +1,10 @@
+/* A table is a range of keys in one reserved session, written with the ordinary conditional
+ * commands. Commands of its own would enforce its limits exactly, but would need a migration and a
+ * second path for mixed clusters. Puts in flight can therefore exceed a limit by up to 256 rows for
+ * each node. A snapshot rewrites all tables if any has changed.
+ *
+ * Mirrors and usage counters follow the store's last 1,024 changes, and start over if they miss
+ * any. */
 #include "replication/table/request.h"
 
 #include <assert.h>

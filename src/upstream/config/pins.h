@@ -7,7 +7,12 @@
  * An entry names it as "pins": {"file": PATH}. Loading the servers file replaces "file" with
  * digests, so that a revision is small and depends on no file:
  *
- *   "pins": {"tools": {NAME: [DIGEST, ...]}, "prompts": {...}, "instructions": [DIGEST, ...]} */
+ *   "pins": {"tools": {NAME: [DIGEST, ...]}, "prompts": {...}, "instructions": [DIGEST, ...]}
+ *
+ * A digest is the SHA-256 of a definition as compact JSON with sorted keys. Only erlmcp computes
+ * it, so it does not use the number format of RFC 8785. A definition with duplicate keys has no
+ * digest, and never matches. A definition also matches if the digest of its normal form
+ * (pin_form.h) is pinned. */
 #ifndef UPSTREAM_CONFIG_PINS_H
 #define UPSTREAM_CONFIG_PINS_H
 

@@ -1,5 +1,12 @@
 /* Finds the secrets in a URL or command line, where they are mixed with text that operators need to
- * read. This is a heuristic, which prefers to hide too much. */
+ * read. This is a heuristic, which prefers to hide too much.
+ *
+ * The guess serves three purposes, in which counting too much has different costs:
+ *
+ *   masks in `show`        whatever may be a secret; the operator merely sees less
+ *   redaction              what is named or formed like a credential; errors would become useless
+ *   replacing one secret   what can only be a credential; the other secrets would reach a new
+ *   host */
 #ifndef UPSTREAM_CONFIG_SECRET_TEXT_H
 #define UPSTREAM_CONFIG_SECRET_TEXT_H
 

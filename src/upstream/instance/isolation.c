@@ -1,3 +1,6 @@
+/* An upstream's input request does not identify the call that caused it, so it is relayed on any
+ * call of that client that was sent earlier. One that cannot be attributed to a single client is
+ * rejected. Serializing calls instead would let one unanswered prompt block all clients. */
 #include "upstream/instance/isolation.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
 /* Charges what the node keeps of an instance's messages to the instance's user, in the budget
- * upstream_buffer_bytes_max. doc/internals/upstream-memory.md lists what is counted where. HTTP
- * thread only. */
+ * upstream_buffer_bytes_max. "Memory" in doc/internals/architecture.md has the rules, and memory.c
+ * lists what is counted where. HTTP thread only. */
 #ifndef UPSTREAM_INSTANCE_MEMORY_H
 #define UPSTREAM_INSTANCE_MEMORY_H
 

@@ -2,7 +2,14 @@
  * lists that it knew, but this instance may have started since, with another version of the server.
  *
  * A definition may mention the server's home directory, which differs for each instance. Its pin
- * must match all of them, so the comparison needs to know that path. HTTP thread only. */
+ * must match all of them, so the comparison needs to know that path. HTTP thread only.
+ *
+ * Only the owner knows it, and stores it beside a list that mentions it. A pattern would be
+ * simpler, but would let a server choose part of the text.
+ *
+ * Mismatches are not replicated. Each node audits those that it sees, again after a restart or a
+ * change of the entry, and remembers at most 256 for each upstream. Enforcement does not depend on
+ * these records. */
 #ifndef UPSTREAM_INSTANCE_PINNING_H
 #define UPSTREAM_INSTANCE_PINNING_H
 

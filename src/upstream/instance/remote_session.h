@@ -1,5 +1,4 @@
-/* Continuation of an instance's Streamable HTTP session by its next owner
- * (doc/internals/decisions/0017-gateway.md). No I/O.
+/* Continuation of an instance's Streamable HTTP session by its next owner. No I/O.
  *
  * The owner keeps a replicated record, a JSON object with these optional members:
  *
@@ -17,7 +16,17 @@
  * replica, which rejects the session as if it had expired.
  *
  * Calls wait while the record is not committed. A recorded session is deleted only when its client
- * is gone, or after a record without it has been committed. */
+ * is gone, or after a record without it has been committed.
+ *
+ * A former owner therefore never starts a session that its successor cannot see. Each owner
+ * reserves its own range of request IDs, because a former one may still have calls running. A new
+ * owner sends ping before any call, so if the session has expired, the waiting calls have provably
+ * not run. An owner closes the GET stream when it is replaced or has had no quorum for 2 s, and its
+ * successor repeats the GET while the upstream responds with 409.
+ *
+ * Encoding the upstream's session in the client's session ID would need a session with every
+ * upstream at initialize. It could neither replace an expired one, nor serve user and cluster
+ * instances. */
 #ifndef UPSTREAM_INSTANCE_REMOTE_SESSION_H
 #define UPSTREAM_INSTANCE_REMOTE_SESSION_H
 

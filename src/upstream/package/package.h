@@ -5,7 +5,9 @@
  *
  * FINDING and COMMITTING run the helper of store.h, and INSTALLING runs the package manager in the
  * sandbox. After a failure, the sequence is repeated with backoff. An update takes the same steps
- * while the current version stays in use. HTTP thread only. */
+ * while the current version stays in use. HTTP thread only.
+ *
+ * Sharing the package manager's cache instead would let one user alter another's code. */
 #ifndef UPSTREAM_PACKAGE_PACKAGE_H
 #define UPSTREAM_PACKAGE_PACKAGE_H
 

@@ -15,7 +15,7 @@ raft_lib = static_library('raft', sources, dependencies: libraries, implicit_inc
 raft_dep = declare_dependency(link_with: raft_lib, dependencies: libraries, include_directories: headers)
 
 # For erlmcp's option raft_assertions. snapshotter_repair() violates one assertion on purpose
-# (doc/internals/decisions/0003), so that one is removed from a copy of its file.
+# (src/replication/consensus/internal.h), so that one is removed from a copy of its file.
 checked_sources = [custom_target(input: 'src/trail.c', output: 'checked_trail.c', capture: true,
   command: ['sed', 's/assert(t->snapshot.index != last_index);//', '@INPUT@'])]
 foreach source : sources

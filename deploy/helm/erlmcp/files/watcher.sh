@@ -4,6 +4,10 @@
 # It marks that pod as not ready, as Kubernetes would about 45 seconds later. A kubelet that can reach
 # the API server restores the pod's true status. This script never exits by itself, because that
 # would make its own proxy unready.
+#
+# Both pods are changed conditionally, so two proxies cannot withdraw each other. A host that loses
+# only its pod network stays in the Service, because its kubelet restores the proxy. A proxy on every
+# host would also save open connections, but costs a pod per host, and ingress controllers bypass it.
 set -u
 ACCOUNT=/run/secrets/kubernetes-api
 TUNNEL_PORT=8082

@@ -1,5 +1,8 @@
 """The decisions that the playbook makes on the operator's machine, independent of Ansible.
 
+They are in Python because each Ansible task costs a round trip, and conditions in Jinja are hard to
+review.
+
 `nodes` and `hosts` map the inventory names of reachable hosts to the results of
 library/erlmcp_inspect.py.
 """

@@ -2,6 +2,11 @@
 
 A deployment is a run that changes something: {"number", "id", "parent", "time", "by"}, or {} before
 the first. The hosts and the operator's erlmcp_revision_file each hold the latest that they know of.
+
+A run writes it first to the operator's file, and then to each host, provided that the host's has not
+changed since the plan. It reveals an outdated checkout, which a record on the hosts alone would take
+for a new change. It is also the fencing token of each later step; a lock would have to be broken by
+hand after each interrupted run.
 """
 
 import getpass

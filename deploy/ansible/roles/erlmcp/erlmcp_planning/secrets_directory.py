@@ -1,7 +1,13 @@
 """Checks, creates and rotates the secrets in a working copy of erlmcp_secrets_dir.
 
 A rotation moves the old secret to the subdirectory `previous`. Its progress is recorded nowhere, but
-follows from what the hosts have, so any later run continues it (decision 0054).
+follows from what the hosts have, so any later run continues it. A stored phase could disagree with
+the hosts after an interruption, and a colleague's copy of it could bring a leaked secret back.
+
+A rotation of the cookie or the CA has two rounds of restarts. Nodes accept both secrets for as long
+as any host's files have only the old one. The old CA signs the new one, so the new certificates are
+valid from the start, also for clients that the playbook cannot reach. Otherwise a third round would
+have to wait for all of those.
 """
 
 import re
