@@ -1,5 +1,5 @@
 /* The record of one finished call or denied request, from which the audit log, the call metrics and
- * the traces are derived. Its JSON form is specified in doc/reference/audit-log.md. No I/O. */
+ * the traces are derived. Its JSON form is specified in doc/operations/audit-log.md. No I/O. */
 #ifndef TELEMETRY_AUDIT_CALL_RECORD_H
 #define TELEMETRY_AUDIT_CALL_RECORD_H
 
