@@ -1,5 +1,5 @@
 /* erlmcp_session_ha and erlmcp_cluster_sync: consistency checks, resync and replication progress.
- * The results are documented in doc/reference/consistency.md. */
+ * The results are documented in doc/operations/consistency.md. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
