@@ -1,5 +1,5 @@
 # Three nodes with the names of RB-008: containers erlmcp, erlmcp-node2 and erlmcp-node3 on the
-# network erlmcp-network. Build the image with `make image`. See doc/reference/docker.md.
+# network erlmcp-network. Build the image with `make image`. See doc/operations/docker.md.
 #
 # Variables, read from the environment or from .env in this directory:
 #   ERLANG_COOKIE       the cluster's secret (required)
