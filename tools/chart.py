@@ -34,7 +34,7 @@ WORKLOADS = """
 
 At the top level, these values configure the members. Under `haproxy`, `backup` and `apply`, they
 configure the proxies, the backup pod and the Job that applies upstreams and rules.
-[Meeting platform requirements](../operations/kubernetes-platform.md) has examples.
+[Platform requirements](../operations/kubernetes.md#platform-requirements) has examples.
 """
 
 

@@ -17,7 +17,7 @@ import policies
 from cluster import TOP, WAIT_S, wait_for
 from release import Release, image_values, upstream
 
-GUIDE = "operations/kubernetes-sign-in.md"
+GUIDE = "operations/kubernetes.md"
 URL = "https://mcp.example.com"
 EXTERNAL_ADDRESS = "192.0.2.10"
 HELPERS = (
