@@ -1,4 +1,4 @@
-"""Runs doc/operations/restricted-ssh.md with Debian's sshd and sudo, and attacks both keys.
+"""Runs "Restricted SSH keys" in doc/operations/daily-tasks.md with Debian's sshd and sudo, and attacks both keys.
 
 The accounts, keys and processes exist only in private mount, network and PID namespaces.
 """
@@ -14,7 +14,7 @@ import pytest
 import guides
 from lab import WAIT_TIMEOUT_S, Lab, wait_until
 
-PAGE = "operations/restricted-ssh.md"
+PAGE = "operations/daily-tasks.md"
 CI = "ssh -T -i ci erlmcp-ci@gw1"
 SUPPORT = "ssh -T -i support erlmcp-support@gw1"
 MARKER = "/run/public/marker"  # what an attack creates if it runs code
@@ -195,7 +195,7 @@ def attack_from_the_accounts(host):
 def test_restricted_keys(host):
     """both keys do what the page shows, and nothing else"""
     transcript = guides.Transcript([(r"key [0-9a-f]{12}", "KEY")])
-    transcript.check(host.run(transcript.script(PAGE)))
+    transcript.check(host.run(transcript.script(PAGE, "Restricted SSH keys")))
     assert "erlmcp-ci via control socket" in host.run("erlmcp-admin history")
     attack_with_arguments(host)
     attack_with_ssh_features(host)

@@ -73,7 +73,7 @@ def daily_tasks():
     tasks = DailyTasks()
     script = tasks.script(
         "operations/daily-tasks.md",
-        skip=HOST_BLOCKS,
+        skip=[*HOST_BLOCKS, *guides.commands("operations/daily-tasks.md", "Restricted SSH keys")],
         before={
             "helm upgrade": "mv edited.yaml values.yaml\n",
             "erlmcp-admin upstreams": APPLIED,

@@ -25,6 +25,11 @@ def blocks(page, language, heading=None):
     return re.findall(rf"```{language}\n(.*?)```", section(page, heading), re.DOTALL)
 
 
+def commands(page, heading):
+    """Return the blocks of commands in a section, in the form that Transcript.script() can skip."""
+    return [block.removeprefix("$ ") for block in blocks(page, "(?:sh|console)", heading)]
+
+
 def exchanges(console):
     """Return [(command, output)] for a console block."""
     found = []
@@ -60,10 +65,10 @@ class Transcript:
         for language, block in re.findall(
             r"```(sh|console)\n(.*?)```", section(page, heading), re.DOTALL
         ):
-            commands = block.removeprefix("$ ")
-            if not commands.startswith(tuple(skip)):
+            text = block.removeprefix("$ ")
+            if not text.startswith(tuple(skip)):
                 script += "".join(
-                    before.pop(start) for start in list(before) if commands.startswith(start)
+                    before.pop(start) for start in list(before) if text.startswith(start)
                 )
                 script += (
                     block
@@ -75,7 +80,7 @@ class Transcript:
 
     def excerpt(self, page, heading, first, last):
         """Like script(), from the block that starts with `first` to the next that starts with `last`."""
-        found = [block.removeprefix("$ ") for block in blocks(page, "(?:sh|console)", heading)]
+        found = commands(page, heading)
         start = next(n for n, block in enumerate(found) if block.startswith(first))
         end = next(n for n, block in enumerate(found) if n >= start and block.startswith(last))
         return self.script(page, heading, skip=found[:start] + found[end + 1 :])

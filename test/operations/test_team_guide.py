@@ -210,7 +210,10 @@ def daily_script(transcript):
         WORKSTATION
         + transcript.script(
             "operations/daily-tasks.md",
-            skip=HELM_BLOCKS,
+            skip=[
+                *HELM_BLOCKS,
+                *guides.commands("operations/daily-tasks.md", "Restricted SSH keys"),
+            ],
             before={
                 "erlmcp-admin apply": EDIT,
                 "erlmcp-admin upstreams": APPLIED,
