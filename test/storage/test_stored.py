@@ -1,4 +1,4 @@
-"""What earlier releases stored opens whole (test/stored, and doc/concepts/stability.md)."""
+"""What earlier releases stored opens whole (test/stored, and doc/operations/upgrading.md)."""
 
 import json
 import math
