@@ -42,7 +42,7 @@ RELATED = {
     ),
     "../operations/recovery.md": "cluster (recover|resolve)",
     "../operations/revisions.md": "show|diff|apply|history|rollback",
-    "../operations/validating.md": "validate",
+    "../operations/revisions.md#validating-the-configuration": "validate",
     "../runbooks/RB-009-store-failover.md#conflicting-logs": "cluster readmit",
     "../troubleshooting/diagnosing.md": "bug-report",
     "../troubleshooting/incidents.md": "doctor|timeline|explain",

@@ -1,4 +1,4 @@
-"""What apply and validate say about a change: doc/operations/revisions.md and validating.md."""
+"""What apply and validate say about a change: doc/operations/revisions.md."""
 
 import json
 import tempfile

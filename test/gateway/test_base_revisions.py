@@ -1,4 +1,4 @@
-"""Outdated copies of the servers and rules, and messages: doc/reference/revisions.md."""
+"""Outdated copies of the servers and rules, and messages: doc/operations/revisions.md."""
 
 import concurrent.futures
 import json

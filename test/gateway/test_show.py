@@ -1,4 +1,4 @@
-"""Reading, comparing and confirming the servers and rules: doc/reference/revisions.md."""
+"""Reading, comparing and confirming the servers and rules: doc/operations/revisions.md."""
 
 import contextlib
 import copy

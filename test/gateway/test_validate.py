@@ -1,4 +1,4 @@
-"""`erlmcp validate`, and invalid or differing upstream files: doc/operations/validating.md."""
+"""`erlmcp validate`, and invalid or differing upstream files: doc/operations/revisions.md."""
 
 import json
 import os

@@ -63,6 +63,44 @@ call() {
 }
 """
 GIT = {"mcpServers": {"git": {"command": "git-mcp-server", "state": "user"}}}
+REVISIONS = "operations/revisions.md"
+# What the two ways to undo a change print. The page describes them without an example.
+SHOWN = """$ erlmcp-admin show --rules > new-rules.json
+// rules of revision 3
+"""
+REVERSED = """$ erlmcp-admin apply --rules new-rules.json
+rule 3 removed: {"groups": ["contractors"], "upstreams": ["git"]}
+rule 3 added: {"groups": ["contractors"], "upstreams": ["git"], "tools": ["log", "push"]}
+group contractors:
+  loses git_delete_branch, full access to git
+Commit this change? [y/N] y
+applied: revision 4 is in force
+$ erlmcp-admin can-i carol git_delete_branch
+no: carol with key b75e756e0d13 in groups contractors may not use git_delete_branch
+  it is "delete_branch" of upstream "git"
+  rule 3 has no pattern in "tools" that matches "delete_branch" (the name without the upstream's prefix)
+  3 other rules do not apply to this caller
+"""
+ROLLED_BACK = """$ erlmcp-admin rollback
+rollback from revision 5 to 4
+rule 3 removed: {"groups": ["contractors"], "upstreams": ["git"]}
+rule 3 added: {"groups": ["contractors"], "upstreams": ["git"], "tools": ["log", "push"]}
+rule 4 added: {"groups": ["support"], "upstreams": ["git"], "tools": ["log"]}
+group contractors:
+  loses git_delete_branch, full access to git
+group support:
+  gains git_log
+Commit this change? [y/N] y
+applied: revision 6 is in force
+$ erlmcp-admin history
+REVISION  TIME                      CHANGED        BY
+6         2026-12-31T07:07:18.742Z  rules          ann via control socket, rollback to 4
+5         2026-12-31T07:07:18.540Z  rules          bob via control socket
+4         2026-12-31T07:07:18.238Z  rules          ann via control socket
+3         2026-12-31T07:07:17.537Z  rules          ann via control socket
+2         2026-12-31T07:07:17.233Z  rules          bob via control socket
+1         2026-12-31T07:07:16.436Z  servers,rules  erlmcp@127.0.0.1 via file
+"""
 SUPPORT = {"groups": ["support"], "upstreams": ["git"], "tools": ["log"]}
 
 
@@ -165,29 +203,30 @@ def test_revisions(transcript):
         transcript,
         cluster()
         + transcript.script(
-            "operations/revisions.md",
-            before={
-                "erlmcp-admin apply --rules new-rules.json --message": save(
-                    "new-rules.json", rules()[:2]
-                ),
-                "erlmcp-admin diff": save("new-rules.json", [*rules()[:2], SUPPORT]),
-                "erlmcp-admin status": save("../etc/rules.json", rules()[:1])
-                + "eventually 'erlmcp-admin status | grep ALARM'\n",
-            },
-        ),
+            REVISIONS,
+            "Making a change",
+            before={"erlmcp-admin apply": save("new-rules.json", rules()[:2])},
+        )
+        + transcript.script(REVISIONS, "Testing servers")
+        + save("new-rules.json", [*rules()[:2], SUPPORT])
+        + transcript.script(REVISIONS, "Scripts and CI")
+        + save("../etc/rules.json", rules()[:1])
+        + "eventually 'erlmcp-admin status | grep ALARM'\n"
+        + transcript.script(REVISIONS, "Editing files"),
     )
 
 
 def test_undoing_a_change(transcript):
     """the history names the account that logged in, and both ways to undo a change keep the other changes"""
     mistake = [*rules()[:2], {"groups": ["contractors"], "upstreams": ["git"]}]
-    script = transcript.script(
-        "operations/undoing-a-change.md",
-        before={
-            "erlmcp-admin apply": save("new-rules.json", [*rules(), SUPPORT]),
-            "erlmcp-admin rollback": apply_as("bob", mistake),
-        },
-    )
+    script = transcript.script(REVISIONS, "Finding and undoing a change")
+    for preparation, console in (
+        ("", SHOWN),
+        (save("new-rules.json", [*rules(), SUPPORT]), REVERSED),
+        (apply_as("bob", mistake), ROLLED_BACK),
+    ):
+        script += preparation
+        script += "".join(transcript.record(*one) for one in guides.exchanges(console))
     run(
         transcript,
         cluster() + apply_as("bob", mistake) + apply_as("ann", [*mistake, SUPPORT]) + script,
@@ -273,11 +312,10 @@ def test_validating(transcript):
     """validate finds the mistakes in the guide's file, and none in the corrected one"""
     if KERNEL_ABI <= 0:
         pytest.skip("the kernel has no Landlock")
-    page = "operations/validating.md"
-    first, second = guides.blocks(page, "console", "Checking a file")
+    first, second, online = guides.blocks(REVISIONS, "console", "Validating the configuration")
     script = "mount -t tmpfs none /srv; mkdir /srv/notes\n"
     for number, block in enumerate([first, second]):
-        script += save("servers.json", example(page, number)) + transcript.record(
+        script += save("servers.json", example(REVISIONS, number)) + transcript.record(
             *guides.exchanges(block)[0]
         )
-    run(transcript, script + cluster() + transcript.script(page, "Checking the revision in force"))
+    run(transcript, script + cluster() + transcript.record(*guides.exchanges(online)[0]))

@@ -1,3 +1,18 @@
+/* In `url`, `command`, `args` and OAuth endpoints, the user and password of a URL are masked. So is
+ * the rest of the string, starting at any of these:
+ *
+ * - a URL's fragment, or the first value in its query;
+ * - the value in NAME=VALUE, or the password in USER:PASSWORD@HOST;
+ * - what follows a name that suggests a secret, such as --api-key, --header, -p or Bearer;
+ * - a word that looks randomly generated.
+ *
+ * References such as ${TOKEN} are shown, but their defaults are not.
+ *
+ * A masked string takes the value in force only if it is unedited and where `show` printed it. When
+ * another secret in a URL or an argument is replaced, the old and new values may have only letters,
+ * digits and "-._~%+=", and also "/" outside a URL's user and password. A reference can only
+ * replace a whole variable, header or argument, because it could expand to further parameters. The
+ * same rules hold for every server that uses an input whose default is masked. */
 #include "upstream/config/secret_mask.h"
 
 #include <fnmatch.h>

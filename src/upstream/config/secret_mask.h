@@ -1,5 +1,5 @@
 /* Replaces the secrets in a servers document (upstream/document.h) with masks for display, and puts
- * them back into an edited copy. See doc/reference/revisions.md. No I/O.
+ * them back into an edited copy. See doc/operations/revisions.md. No I/O.
  *
  * A value is masked unless its key is known to be public, so a new or foreign key stays private.
  * Arguments are borrowed. */
