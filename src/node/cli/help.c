@@ -163,8 +163,7 @@ static const char *find_program(const char *word)
 	    {"erlmcp-admin",
 	     "apply backup bug-report calls can-i cluster connections diff doctor drain explain "
 	     "history home in-flight key lift-quarantine log-level logs may-stop metrics pin "
-	     "restore "
-	     "rollback secrets-key servers show timeline upstreams usage user"},
+	     "restore rollback secret secrets-key servers show timeline upstreams usage user"},
 	};
 
 	for (size_t i = 0; i < sizeof programs / sizeof programs[0]; i++) {
