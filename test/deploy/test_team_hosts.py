@@ -34,12 +34,13 @@ RULES = {
         {"groups": ["dev"], "upstreams": list(STATES)},
     ]
 }
-# Its one tool returns the caller's personal token.
+# Its one tool returns its token. With an argument, it reverses it, so that it is not redacted.
 TOKEN_SERVER = """import json, os, sys
+TOKEN = os.environ.get("TOKEN", "")[::-1 if sys.argv[1:] else 1]
 RESULTS = {"initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
                           "serverInfo": {"name": "tickets", "version": "1.0"}},
            "tools/list": {"tools": [{"name": "token", "inputSchema": {"type": "object"}}]},
-           "tools/call": {"content": [{"type": "text", "text": os.environ.get("TOKEN")}]}}
+           "tools/call": {"content": [{"type": "text", "text": TOKEN}]}}
 for request in map(json.loads, sys.stdin):
     if "id" in request:
         print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": RESULTS.get(request["method"], {})}), flush=True)
@@ -297,11 +298,9 @@ def test_chores(tmp_path):
             )
             team.wait_healthy()
 
-        # The server returns the reversed token, which is not redacted.
-        reverse = TOKEN_SERVER.replace('os.environ.get("TOKEN")', 'os.environ["TOKEN"][::-1]')
         servers["wiki"] = {
             "command": "python3",
-            "args": ["-c", reverse],
+            "args": ["/srv/tickets/server.py", "--reverse"],
             "env": {"TOKEN": "${secret:wiki}"},
             "state": "shared",
         }
