@@ -12,7 +12,7 @@ struct config;
 struct node_config;
 
 /* Return a new array of the problems in the loaded settings and in the files that they name. The
- * members of each object are described in doc/operations/validating.md. Only if online is true, it
+ * members of each object are described in doc/operations/revisions.md. Only if online is true, it
  * contacts the upstreams that may ask users for a login. */
 json_t *config_check(const struct config *config, bool online);
 /* Like config_check(), without the diagnostics of the settings themselves. */
