@@ -235,7 +235,7 @@ deps-dist:
 dist: deps deps-dist build ## write the package, the archive, all images and the chart to build/dist; needs no container engine
 	@tools/release/dist.sh "$(BUILD)/release" "$(BUILD)/dist" $(DIST_VERSION)
 
-release: deps deps-dist build ## the same with the release's version, and tag it (doc/internals/releasing.md)
+release: deps deps-dist build ## the same with the release's version, and tag it (doc/internals/testing.md)
 	@tools/release/release.sh "$(BUILD)/release" "$(BUILD)/dist"
 
 release-assets: ## build what the release TAG=vVERSION publishes, for amd64 and arm64: build/assets

@@ -1,4 +1,4 @@
-# Publishes a tagged version (doc/internals/releasing.md). Only the last job can write to the
+# Publishes a tagged version (doc/internals/testing.md). Only the last job can write to the
 # repository, and it neither installs nor builds anything.
 name: Release
 

@@ -14,7 +14,10 @@
  * from an unrelated one. The identity also records the parent and the last inherited index.
  *
  * All stored entries are kept. Followers learn of commits later than clients do, so dropping
- * entries that look uncommitted could lose acknowledged writes. */
+ * entries that look uncommitted could lose acknowledged writes.
+ *
+ * A restore is a command, and never a setting, so that no restart can repeat it. Diverged clusters
+ * are never merged: an operator discards one. */
 #ifndef NODE_OFFLINE_RECOVERY_H
 #define NODE_OFFLINE_RECOVERY_H
 

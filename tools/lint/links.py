@@ -21,7 +21,6 @@ DOC = ROOT / "doc"
 NOT_OURS = re.compile(r"test/fuzz/corpus/|.*package-lock\.json$")
 # Names that only look like pages, such as those of files that tests create.
 NOT_PAGES = {"guides/read_me.md", "page.md", "unlisted.md"}
-NOT_PAGES |= {"internals/decisions/0003", "internals/decisions/0045"}
 
 FENCED_CODE = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 # Matches code as well as links, so that brackets in code are left alone.

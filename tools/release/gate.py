@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Run the release tests that are due, and record their results (doc/internals/releasing.md).
+"""Run the release tests that are due, and record their results (doc/internals/testing.md).
 
 The steps are in gate.ini. Each result is appended to gate-results.txt when its step ends, so an
 interrupted run continues with the step that it was in. Exits with 1 while a selected step is due.

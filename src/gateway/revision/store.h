@@ -1,9 +1,14 @@
 /* The cluster's configuration: numbered revisions of the servers and the rules, in a replicated
- * table. See doc/internals/decisions/0031-configuration-revisions.md. HTTP thread only.
+ * table. HTTP thread only.
  *
  * A node puts a revision in force when its mirror of the table changes, which is before it receives
  * any reply that reflects later state. Whatever is decided after a confirmed read therefore follows
- * every revision that was committed before that read began. */
+ * every revision that was committed before that read began.
+ *
+ * One compare-and-set of a head row commits a revision, after its immutable chunks are written. The
+ * head lists recent commits, so a retry resolves an unknown outcome. A forwarded call carries its
+ * revision, and an owner that lags declines it. A restarted or fenced node starts no upstream
+ * before its next confirmed read. */
 #ifndef GATEWAY_REVISION_STORE_H
 #define GATEWAY_REVISION_STORE_H
 

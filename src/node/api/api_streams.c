@@ -1,4 +1,5 @@
-/* erlmcp_session: the event streams of a session. */
+/* erlmcp_session: the event streams of a session. Tests need these functions to inspect and damage
+ * the gateway's streams in a running cluster. */
 #include "node/api/api_state.h"
 #include "node/api/functions.h"
 #include "node/api/host.h"

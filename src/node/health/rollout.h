@@ -1,7 +1,11 @@
 /* Decides whether a node that has just started must stay unready, because an upstream or a
  * prerequisite works on another member but not here. That stops a rollout at the first node with a
- * wrong image or environment. See "Rollouts" in doc/internals/decisions/0017-gateway.md. Performs
- * no I/O. */
+ * wrong image or environment. Performs no I/O.
+ *
+ * A member that is held itself does not count, or all could hold each other. A node that has passed
+ * is never held again, so an upstream's outage cannot make every node unready. Members test an
+ * upstream again if a peer has never started it, because their last success may predate the fault.
+ * They keep a running shared process, which may be the last. */
 #ifndef NODE_HEALTH_ROLLOUT_H
 #define NODE_HEALTH_ROLLOUT_H
 
