@@ -200,6 +200,7 @@ def test_restricted_keys(host):
     attack_with_arguments(host)
     attack_with_ssh_features(host)
     attack_from_the_accounts(host)
-    assert len(json.loads(host.run("erlmcp-admin history --json"))) == 1
+    history = json.loads(host.run("erlmcp-admin history --json"))
+    assert [revision["author"] for revision in history] == ["erlmcp-ci", "erlmcp@gw1"]
     attack_with_rules(host)
     assert host.run("ls /run/public") == ""
