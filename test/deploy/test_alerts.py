@@ -751,6 +751,18 @@ def test_alarm_runbooks():
         ), label
 
 
+def test_table_of_alarms():
+    """RB-001 lists every alarm with its label, and leads to the same section as the alarm's alert"""
+    general = "doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes"
+    rows = re.findall(r"^\| `(.+?)` \(`(\w+)`\) \| (.+) \|$", runbook_section(general), re.M)
+    assert sorted((label, title) for title, label, _ in rows) == sorted(alarm_titles().items())
+    alerts = alerts_by_alarm()
+    for _, label, advice in rows:
+        link = alerts[label]["annotations"]["runbook"]
+        relative = link.removeprefix("doc/runbooks/").removeprefix("INCIDENT_RESPONSE.md")
+        assert link == general or f"]({relative})" in advice, label
+
+
 def test_alarm_and_alert_agree():
     """doctor and the status page refer to the same runbook section as the alarm's alert"""
 
