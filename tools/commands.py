@@ -55,7 +55,7 @@ RELATED = {
     "command-details.md#erlang-expressions": "eval",
     "command-details.md#may-stop": "may-stop",
     "command-details.md#upstreams": "upstreams",
-    "diagnostics.md#suspects-and-quarantine": "lift-quarantine",
+    "../troubleshooting/diagnosing.md#suspects-and-quarantine": "lift-quarantine",
     "metrics.md": "metrics",
     "node-options.md": "serve|start|foreground",
 }

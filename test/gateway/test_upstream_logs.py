@@ -1,4 +1,4 @@
-"""`erlmcp-admin logs`, crash reports and runbook RB-011. See doc/reference/diagnostics.md."""
+"""`erlmcp-admin logs`, crash reports and runbook RB-011. See doc/troubleshooting/incidents.md."""
 
 import json
 import os

@@ -58,7 +58,7 @@ size_t process_log_tail(const struct process_log *process, int64_t since_ms, con
 /* Append the latest matching entries to b as JSON Lines, newest first, with node as their "node".
  * filter has the string "upstream" and optionally "user", "pid", "since" (a timestamp, see
  * lib/base/calendar.h), "after" (a "seq") and "tail" (a count). The fields of a line are documented
- * in doc/reference/diagnostics.md. Lines sort chronologically as strings. */
+ * in doc/troubleshooting/incidents.md. Lines sort chronologically as strings. */
 void output_log_find(struct output_log *log, const json_t *filter, const char *node, struct buf *b);
 
 #endif
