@@ -42,6 +42,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Length", len(text))
         self.end_headers()
         self.wfile.write(text.encode())
+        # Let the balancer close first. This server closes without TLS's close_notify, and that
+        # error must not race with the response.
+        self.rfile.read()
 
     def do_GET(self):
         self.respond(200, self.server.scene.health)
@@ -204,7 +207,7 @@ def test_failures(lab, name):
         scene.nodes[1].kill()
         for _ in range(6):
             assert scene.post(401) == (401, REASON)
-            assert scene.marks == ["first"]
+            assert scene.marks == ["first"], balancers.log(scene).text()
         for node in scene.nodes:
             node.kill()
         status, text = scene.post()
