@@ -1,6 +1,6 @@
 """Hostile users of a node that runs under the shipped systemd unit, in a virtual machine with cgroup v2.
 
-See "Quotas" in doc/reference/sandbox.md.
+See "Quotas" in doc/guides/sandbox.md.
 """
 
 import json

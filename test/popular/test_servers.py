@@ -1,7 +1,7 @@
 """Popular servers in the default sandbox, started by npx as their READMEs say.
 
 A server either works, or `erlmcp-admin upstreams` names a setting with which it does. With --write,
-the results replace the table in doc/reference/sandbox.md.
+the results replace the table in doc/guides/sandbox.md.
 """
 
 import json
@@ -17,7 +17,7 @@ from lab import TOP, server_path, wait_until
 from popular_site import API, POSTGRES_PORT, REGISTRY_PORT, SSH_PORT, VERSIONS, require
 from result_tables import compare_or_write
 
-REFERENCE = pathlib.Path(TOP, "doc", "reference", "sandbox.md")
+REFERENCE = pathlib.Path(TOP, "doc", "guides", "sandbox.md")
 OFFICIAL = "@modelcontextprotocol/server-"
 PAGE = "data:text/html,<title>found</title>"
 BROWSER_DOWNLOAD = {

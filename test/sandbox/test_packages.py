@@ -1,4 +1,4 @@
-"""Packages of npx and uvx upstreams, which each node installs once. See doc/reference/sandbox.md."""
+"""Packages of npx and uvx upstreams, which each node installs once. See doc/guides/sandbox.md."""
 
 import concurrent.futures
 import json

@@ -112,7 +112,7 @@ def test_secret_in_a_write_path():
 
 def memory_recipe(directory):
     """Return the reference's entry, with the installed server in place of npx."""
-    text = pathlib.Path(TOP, "doc/reference/sandbox.md").read_text("utf-8")
+    text = pathlib.Path(TOP, "doc/guides/sandbox.md").read_text("utf-8")
     recipe = re.search(r'```json\n"memory": (.*?)```', text, re.S)[1]
     entry = json.loads(recipe.replace("/srv/memory", str(directory)))
     return entry | real_servers.program(entry["args"][1].rpartition("@")[0])

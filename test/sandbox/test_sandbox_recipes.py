@@ -12,7 +12,7 @@ from gateway import Gateway, rewrite
 from host import KERNEL_ABI
 from lab import TOP, server_path, wait_until
 
-REFERENCE = pathlib.Path(TOP, "doc", "reference", "sandbox.md")
+REFERENCE = pathlib.Path(TOP, "doc", "guides", "sandbox.md")
 HOSTILE = {"command": "python3", "args": [server_path("hostile_server.py")], "state": "user"}
 POOL = "import concurrent.futures as f\nwith f.ProcessPoolExecutor(1) as pool: result = pool.submit(abs, -7).result()"
 

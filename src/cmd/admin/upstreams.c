@@ -656,7 +656,7 @@ static long long request_update(const struct cli *c, const json_t *by_node, cons
 	if (json_is_array(list) && find_upstream(list, name) == NULL)
 		problem = "no such upstream; `erlmcp-admin upstreams` lists them";
 	else if (json_is_array(list) && find_package(by_node, node, name) == NULL)
-		problem = "the node does not install this upstream; see doc/reference/sandbox.md";
+		problem = "the node does not install this upstream; see doc/guides/sandbox.md";
 	else if (argument != NULL && remote_call_once(c, &call, &b) == ST_OK &&
 	         buf_text(&b) != NULL)
 		ticket = strtoll(buf_text(&b), NULL, 10);

@@ -1,3 +1,8 @@
+/* The installation gets no per-user values or write paths, and calls wait for it for up to
+ * their timeout. Files that an install script leaves in HOME, such as a browser, appear in each
+ * user's home: small ones as copies, and the rest as read-only links. Package caches and
+ * credential files are left out. Inherited registry URLs lose their user, percent-encoded
+ * password and query, but not their path, and variables in .npmrc are not expanded. */
 #include "upstream/package/package.h"
 
 #include <limits.h>

@@ -1,5 +1,5 @@
 /* Installs the package of a sandboxed npx or uvx upstream once per node, so that its instances
- * share one read-only copy and need no resident launcher. See doc/reference/sandbox.md.
+ * share one read-only copy and need no resident launcher. See doc/guides/sandbox.md.
  *
  *   IDLE -> FINDING -> [WAITING -> INSTALLING -> COMMITTING ->] IDLE
  *

@@ -1,5 +1,16 @@
 /* Starts the processes of stdio upstreams, with the policy that the launcher
- * (upstream/sandbox/sandbox.h) applies to them. See doc/guides/sandbox.md. */
+ * (upstream/sandbox/sandbox.h) applies to them. See doc/guides/sandbox.md.
+ *
+ * Implicit grants cover the lib directory beside each bin directory in PATH, and the prefix
+ * above a program's bin directory, without the private files in its etc. A script's project is
+ * the nearest directory with package.json or pyproject.toml. In a private location, a CA
+ * variable grants only PEM certificates.
+ *
+ * Landlock has no deny rules, so a directory that contains a protected path is granted entry by
+ * entry.
+ *
+ * The process that lists an upstream's tools has a home of its own, and never serves a client.
+ * JAVA_TOOL_OPTIONS points Java at HOME and TMPDIR. */
 #ifndef UPSTREAM_PROCESS_CONFINEMENT_H
 #define UPSTREAM_PROCESS_CONFINEMENT_H
 

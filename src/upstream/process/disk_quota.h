@@ -1,5 +1,10 @@
 /* Runs the disk monitor (upstream/sandbox/disk_monitor.h), and kills the processes of the owners
- * that it reports. HTTP thread only. */
+ * that it reports. HTTP thread only.
+ *
+ * If the data directory is on the same file system, a fifth of it, up to 2 GiB, is kept for the
+ * Raft log. Homes that are over the quota are checked again every 30 seconds. When space runs
+ * short, users who hold deleted files in mappings or sockets are stopped. All instances stop
+ * when free space falls to the reserve, and again whenever the remainder halves. */
 #ifndef UPSTREAM_PROCESS_DISK_QUOTA_H
 #define UPSTREAM_PROCESS_DISK_QUOTA_H
 

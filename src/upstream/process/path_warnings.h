@@ -1,5 +1,13 @@
 /* Warnings about the paths that a proposed servers file has, and the one in service does not. They
- * judge by this host, whose files they access through lib/os/path_io.h. HTTP thread only. */
+ * judge by this host, whose files they access through lib/os/path_io.h. HTTP thread only.
+ *
+ * The warning about a new write path on a local disk needs another member with an address of
+ * another host or container. It examines only this node, and takes network, cluster and FUSE
+ * file systems to be shared. It cannot tell that containers share a local volume. Sockets,
+ * devices, paths in /dev and /run, and /tmp and /var/tmp themselves get no warning.
+ *
+ * The warning about a new secret estimates the paths of running servers from the entries in
+ * force and this node's files. apply --force and edits of a followed file give neither warning. */
 #ifndef UPSTREAM_PROCESS_PATH_WARNINGS_H
 #define UPSTREAM_PROCESS_PATH_WARNINGS_H
 

@@ -1,6 +1,18 @@
 /* What the processes of upstreams may use: the limits that delay a start, and each user's quotas of
- * the kernel resources that they share with the node ("Quotas" in doc/reference/sandbox.md). pool.h
- * enforces both. */
+ * the kernel resources that they share with the node ("Quotas" in doc/guides/sandbox.md). pool.h
+ * enforces both.
+ *
+ * An instance that has no single user has quotas of its own, and so does each installation of a
+ * package. The node keeps a reserve of tasks, ephemeral ports, queued signals and descriptors
+ * in transit for itself, shares no pipe with a server, and can continue without epoll watches.
+ *
+ * Quotas that no cgroup enforces are sampled every second, and within 50 ms when usage grows
+ * quickly. A process that keeps changing its ID can hide its descriptors for longer. Before
+ * Linux 6.3, the node's DNS lookups can fail meanwhile. Without cgroups, the quotas leave the
+ * node about a fifth of a CPU, and only resident pages and open memfd or /dev/shm files count
+ * as memory. When the host runs short, users with many sockets or pipes are suspected too. A
+ * busy server can delay the node's writes by a few seconds through the locks of directories and
+ * of the file system's journal. */
 #ifndef UPSTREAM_PROCESS_QUOTAS_H
 #define UPSTREAM_PROCESS_QUOTAS_H
 

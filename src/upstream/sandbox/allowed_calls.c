@@ -6,7 +6,19 @@
  * - userfaultfd() suspends the kernel in the middle of a call, with its locks held.
  * - fsopen() and its relatives create mounts that Landlock does not check.
  * - ptrace(), process_vm_*(), process_madvise(), pidfd_getfd() and kcmp() act on other processes.
- * - bpf(), perf_event_open(), fanotify and modify_ldt() expose much of the kernel. */
+ * - bpf(), perf_event_open(), fanotify and modify_ldt() expose much of the kernel.
+ *
+ * Other calls fail with ENOSYS. That includes fallocate, sendfile and splice, for which
+ * language runtimes fall back to other calls. A server can signal only its own processes,
+ * change the modes and times only of files that it can write, and run only programs that it can
+ * read. It cannot take leases, or send with a duplicate of a UDP descriptor. These differences
+ * also show:
+ *
+ * - Changes of priority or CPU affinity have no effect.
+ * - If a socket is duplicated, and the original is closed before the socket listens or
+ *   connects, those calls can fail.
+ * - A signal can make a supervised call such as "socket" or "chmod" fail with "EINTR", unless
+ *   its handler has SA_RESTART. The kernel offers no way to prevent that. */
 #include "upstream/sandbox/allowed_calls.h"
 
 #include <seccomp.h>

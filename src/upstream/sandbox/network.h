@@ -1,5 +1,8 @@
-/* Which destinations a sandboxed process may reach (doc/reference/sandbox.md). Performs no I/O. All
- * addresses are normalized as in lib/base/address.h. */
+/* Which destinations a sandboxed process may reach (doc/guides/sandbox.md). Performs no I/O. All
+ * addresses are normalized as in lib/base/address.h.
+ *
+ * The default allows other hosts, because most servers exist to call a remote API. It excludes
+ * this host and cloud metadata, whose services often trust whoever can reach them. */
 #ifndef UPSTREAM_SANDBOX_NETWORK_H
 #define UPSTREAM_SANDBOX_NETWORK_H
 

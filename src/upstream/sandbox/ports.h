@@ -1,5 +1,16 @@
 /* Gives the IP sockets of a sandbox their local ports. The supervisor chooses where the kernel
- * would, because the kernel does not know which ports are reserved. */
+ * would, because the kernel does not know which ports are reserved.
+ *
+ * A server cannot pose as a local service. Nodes, installers and sandboxes send their packets
+ * with a TTL of 56, and a sandbox's listeners discard packets with that TTL or less. A server
+ * can always reach its own ports, although a full listen queue refuses it.
+ *
+ * The node also reserves the ports of local services until it restarts, and stops a server that
+ * already listens on one. These are the ports that the node connects to, and those of the
+ * proxies, registries and single-port rules of every sandboxed upstream that has run there.
+ *
+ * A server cannot bind an abstract Unix socket whose name starts with erlmcp-. The supplied
+ * HAProxy configurations pass every request through such a socket, without encryption. */
 #ifndef UPSTREAM_SANDBOX_PORTS_H
 #define UPSTREAM_SANDBOX_PORTS_H
 

@@ -636,7 +636,7 @@ static void report_enforcement(struct doctor *d, unsigned abi, bool has_upstream
 		              "a test process in the sandbox was able to %s outside it", text);
 	else if (result == SANDBOX_PROBE_BROKEN)
 		doctor_report(d, level,
-		              "meet the requirements in doc/reference/sandbox.md, or set "
+		              "meet the requirements in doc/guides/sandbox.md, or set "
 		              "\"sandbox\": false for each stdio upstream",
 		              "cannot run a test process in the sandbox: %s", text);
 	else
