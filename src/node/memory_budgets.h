@@ -1,4 +1,4 @@
-/* The node's memory budgets (doc/reference/limits.md). */
+/* The node's memory budgets (doc/guides/limits.md). */
 #ifndef NODE_MEMORY_BUDGETS_H
 #define NODE_MEMORY_BUDGETS_H
 

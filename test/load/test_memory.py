@@ -1,4 +1,4 @@
-"""Memory budgets under hostile clients and upstreams. See doc/reference/limits.md.
+"""Memory budgets under hostile clients and upstreams. See doc/guides/limits.md.
 
 With LAB_THOROUGH=1, each flood exceeds 1 GiB, and the nodes keep their default failure detection times,
 which need an idle machine.

@@ -1,4 +1,4 @@
-"""Limits on upstream processes. See "Process limits" in doc/reference/limits.md.
+"""Limits on upstream processes. See "Process limits" in doc/guides/limits.md.
 
 With LAB_THOROUGH=1, the flood has 200 sessions instead of 24.
 """

@@ -1,3 +1,8 @@
+/* A call counts both on the node that received it and on the node that runs it. Idle keep-alive
+ * connections do not count. The internal sessions of mutating calls are counted apart from a
+ * user's own, and remain for about five minutes. A sessionless call that lasts over 15 seconds
+ * uses one more, which identical calls share. The default rate leaves room for an agent that
+ * keeps 32 calls of 150 ms running. */
 #include "gateway/limits/quota.h"
 
 #include <assert.h>

@@ -1,5 +1,5 @@
 /* Admission control for the processes of stdio upstreams: process limits, the memory budget, the
- * start queue and eviction. See "Process limits" in doc/reference/limits.md.
+ * start queue and eviction. See "Process limits" in doc/guides/limits.md.
  *
  *   stopped --process_pool_request()--> queued --ops->launch()--> running
  *                                          \--ops->stop()--> stopped
