@@ -134,7 +134,7 @@ static void lower_to(int64_t *time_ms, int64_t at_most_ms)
 
 /* --- What the events of a journal imply ------------------------------------------------------ */
 
-/* The deadline and grace of an attempt (doc/reference/timeouts.md, "Deadlines"). */
+/* The deadline and grace of an attempt (doc/guides/timeouts-and-retries.md, "Deadlines"). */
 static int64_t attempt_ms(int64_t timeout_ms)
 {
 	return (timeout_ms > GRACE_MS ? timeout_ms : GRACE_MS) +

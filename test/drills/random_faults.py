@@ -41,7 +41,7 @@ CALLS_PER_S = 30
 OUTSTANDING_MAX = 200
 GRACE_MIN_S = 5  # of the waits that a partition does not cause
 # From the last fault, a call may wait for a node, run until TIMEOUT_S after its last progress, and use the
-# grace period ("Deadlines" in doc/reference/timeouts.md).
+# grace period ("Deadlines" in doc/guides/timeouts-and-retries.md).
 DEADLINE_S = GRACE_MIN_S + PROGRESS_MAX_S + TIMEOUT_S + GRACE_MIN_S
 
 

@@ -1,4 +1,4 @@
-"""Input requests that are lost or left open: "Unanswered input requests" in doc/reference/timeouts.md."""
+"""Input requests that are lost or left open: "Unanswered input requests" in doc/guides/timeouts-and-retries.md."""
 
 import concurrent.futures
 import contextlib

@@ -1,4 +1,4 @@
-"""What a node answers to each attempt of a call: "Resent calls" in doc/reference/timeouts.md.
+"""What a node answers to each attempt of a call: "Resent calls" in doc/guides/timeouts-and-retries.md.
 
 Most tests play the load balancer, so that they choose each attempt's node and mark.
 """

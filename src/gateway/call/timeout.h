@@ -36,7 +36,7 @@ void gateway_call_shorten_claim_wait(struct gateway_call *call);
 bool gateway_call_defers_last_attempt(const struct gateway_call *call);
 
 /* Return the longest time that an attempt of the call can take, in milliseconds: the sum of the
- * limits in doc/reference/timeouts.md, "Deadlines", and the partition grace. Only a task
+ * limits in doc/guides/timeouts-and-retries.md, "Deadlines", and the partition grace. Only a task
  * of an upstream can take longer, because each of its statuses restarts the timeout. */
 int64_t gateway_call_duration_max_ms(const struct gateway_call *call);
 

@@ -1,3 +1,38 @@
+/* The mark is believed from any address, and is never forwarded to upstreams. "first" is a
+ * first attempt, and so is a request without a mark or a key. With a key, an absent or
+ * "unknown" mark makes the call unmarked. "direct" counts as "first", or as "unknown" if the
+ * request has X-Forwarded-For. Any other value is a resend.
+ *
+ * A rejected resend gets a tool result with status 200 and "Outcome unknown", as does a running
+ * call whose session is deleted or whose user is blocked. There are these exceptions:
+ *
+ * - A 503 keeps its status, so that the load balancer tries another node. Its text still says
+ *   "Outcome unknown".
+ * - A read-only tool keeps its status, if the caller is authenticated and may use it.
+ * - A malformed request, and one with a forbidden "Host" or "Origin", keeps its status.
+ * - If a user is blocked, the stream of a batch or of the HTTP+SSE transport is only closed.
+ * - A request for a task gets a JSON-RPC error instead of a tool result.
+ * - A batch, a message of the HTTP+SSE transport, and a body that is rejected without being
+ *   read get 409 with plain text. To word a rejection, a node reads only bodies with a
+ *   Content-Length of up to 64 KiB.
+ * - The limits that protect a node from floods apply before it looks for the first attempt:
+ *   those on memory, the upload rate and the reserve of connections. A user who is over a limit
+ *   may make such lookups at the same rate as cancellations.
+ *
+ * An unmarked call also gets its result despite a limit, but its rejections keep their status.
+ * A client may thus repeat a call that has run. The error ends with "An earlier attempt of this
+ * call may have taken effect", unless a confirmed read has found no trace of the call. A denial
+ * also has that warning if the caller's permissions may have changed in the last five minutes,
+ * through a new revision or a sign-in. A 429 or 503 always has it, because another node may be
+ * about to start an earlier attempt.
+ *
+ * If a client resumes a mutating call after its session, its user's access or its stored result
+ * is gone, it gets "Outcome unknown" as the stream's last event. That requires an integer as
+ * the JSON-RPC ID, which the official clients use. Other resumptions get 403, 404 or 405.
+ *
+ * A call's stream stays open when its token expires. If the stream then breaks, a resumption
+ * with that token gets 401, and succeeds with a new one. The TypeScript SDK drops Last-Event-ID
+ * when it refreshes its token, so its call times out instead. It does not run again. */
 #include "gateway/transport/attempt.h"
 
 #include <stdio.h>

@@ -29,7 +29,26 @@
  * - A replicated table, which one user could fill for everyone. An internal session is charged to
  *   its principal.
  * - Asking the entry node whether its stream is open. A node that is cut off does not answer, so
- *   the timeout would still be needed. */
+ *   the timeout would still be needed.
+ *
+ * A response is lost if its node crashes, freezes, is fenced or fails its readiness check. A
+ * fenced node closes the stream without a response, so that the client reissues the call. The
+ * order of keys is ignored in arguments of up to 16 KiB, unless they hold a value that cannot
+ * be decoded exactly.
+ *
+ * An identical call that arrives while the first call's stream is open is a new call. If that
+ * stream is older than 15 seconds, the new call waits up to about two seconds to find that out.
+ *
+ * The policy hook is not asked again, because nothing runs. If a reissue is rejected, the lost
+ * call's outcome remains for the next one, and a 503 says that an earlier attempt may have
+ * taken effect. The lost call still counts toward the principal's concurrent calls.
+ *
+ * If the tool's listed "outputSchema" has no room for the note, it is only in the result's
+ * text, which Claude Code and Codex do not show beside "structuredContent".
+ *
+ * If a load balancer resends a call because it cannot reach a node that keeps working, that
+ * node may not notice the closed connection until it starts the response. It then takes the
+ * call for abandoned and cancels it, and the client gets "Outcome unknown". */
 #include "gateway/transport/reissue.h"
 
 #include <assert.h>

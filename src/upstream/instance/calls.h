@@ -1,4 +1,14 @@
-/* Lifecycle of calls to an upstream instance, and relaying of its input requests to clients. */
+/* Lifecycle of calls to an upstream instance, and relaying of its input requests to clients.
+ *
+ * A call that is canceled or times out at an input request may ask again, and stdio does not
+ * say which call a request belongs to. erlmcp therefore rejects such requests until the server
+ * has returned that call's result or has not asked for a second. New calls wait for up to 3
+ * seconds meanwhile. If the canceled call was read-only, its own client still receives the
+ * requests.
+ *
+ * If a server neither responds nor asks again within a second of a withdrawal, its input
+ * requests for the user's other clients are rejected until it returns that call's result, or
+ * for the timeout. */
 #ifndef UPSTREAM_INSTANCE_CALLS_H
 #define UPSTREAM_INSTANCE_CALLS_H
 
@@ -52,7 +62,7 @@ void upstream_call_note_activity(struct upstream_call *pending);
 void upstream_call_abandon(const struct upstream_call *pending);
 /* Account for the time that calls wait for input, and withdraw an input request that no client
  * attends to if it holds up another call ("Unanswered input requests" in
- * doc/reference/timeouts.md). Call it on every tick of a running instance, and process the
+ * doc/guides/timeouts-and-retries.md). Call it on every tick of a running instance, and process the
  * instance's events afterward. */
 void instance_watch_input(struct instance *inst, int64_t now_ms);
 
