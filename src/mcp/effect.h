@@ -43,7 +43,7 @@ const char *effect_describe(struct buf *b, enum call_effect effect, const char *
 const char *effect_name(enum call_effect effect);
 
 /* Return the effect with this name, or EFFECT_UNKNOWN if there is none. A node's EFFECT_NONE covers
- * a proxy's resends only if that adds X-Forwarded-For (doc/reference/load-balancers.md). */
+ * a proxy's resends only if that adds X-Forwarded-For (doc/guides/load-balancers.md). */
 enum call_effect effect_parse(const char *name);
 
 /* Return the effect that the body of an HTTP error describes. This is only for nodes of 0.10.0,

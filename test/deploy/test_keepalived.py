@@ -1,4 +1,4 @@
-"""Runs the keepalived example of doc/operations/hosts.md under systemd, on Debian 12 and 13.
+"""Runs the keepalived example of doc/guides/load-balancers.md under systemd, on Debian 12 and 13.
 
 HAProxy answers the check itself. load/test_floating_address.py has real nodes behind it.
 """
@@ -43,7 +43,9 @@ def wait_for_holder(hosts, number):
 def test_the_address_moves_when_haproxy_or_its_host_stops():
     if reason := skip_reason():
         pytest.skip(reason)
-    (example,) = guides.blocks("operations/hosts.md", "text", "Avoiding a single load balancer")
+    (example,) = guides.blocks(
+        "guides/load-balancers.md", "text", "Avoiding a single load balancer"
+    )
     with SystemdHosts(2) as hosts:
         hosts.ssh(1, INSTALL.format(example=shlex.quote(example), number=1))
         wait_for_holder(hosts, 1)

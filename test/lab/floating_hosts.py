@@ -1,4 +1,4 @@
-"""Three hosts from `erlmcp init`, each with its node, HAProxy and the keepalived of hosts.md.
+"""Three hosts from `erlmcp init`, each with its node, HAProxy and the keepalived of the manual.
 
     with FloatingHosts() as lab, lab.on_bridge():
         lab.serve()
@@ -37,7 +37,9 @@ SERVER = {
 
 
 def documented_configuration():
-    (example,) = guides.blocks("operations/hosts.md", "text", "Avoiding a single load balancer")
+    (example,) = guides.blocks(
+        "guides/load-balancers.md", "text", "Avoiding a single load balancer"
+    )
     return example
 
 

@@ -1,4 +1,4 @@
-"""Checks when the floating address of doc/operations/hosts.md moves, and when it stays.
+"""Checks when the floating address of doc/guides/load-balancers.md moves, and when it stays.
 
 The cases share one deployment. deploy/test_keepalived.py runs the same configuration under systemd.
 """

@@ -5,10 +5,20 @@
  * server is used, since it can at least report the cause. A request is retried on the next server
  * after a 503, or if its server fails before the first response byte. Servers recognize a retry by
  * its session or by the Idempotency-Key added here, and Erlmcp-Attempt tells them whether an
- * earlier attempt may have run (doc/reference/load-balancers.md).
+ * earlier attempt may have run (doc/guides/load-balancers.md).
  *
  * Each connection carries one request and closes after the response. The balancer therefore need
- * not parse responses, and a client never sends a request on a connection that is being closed. */
+ * not parse responses, and a client never sends a request on a connection that is being closed.
+ *
+ * A load balancer may turn a client's "direct" into "first" if the request arrived without
+ * X-Forwarded-For. Clients say "direct" because a proxy that knows nothing of marks would copy
+ * "first" into its resends.
+ *
+ * Counting too much is safe: a mutating call that would have been rejected gets "Outcome
+ * unknown" with the reason, and the client's next request gets the plain error. With HAProxy,
+ * this can happen until the health checks have noticed a failed node. It also happens to the
+ * last request on each connection while HAProxy stops or reloads, because the old process marks
+ * all new requests as "again". */
 #ifndef LIB_HTTP_BALANCE_H
 #define LIB_HTTP_BALANCE_H
 

@@ -126,7 +126,7 @@ bool http_message_has_event_id(const struct http_message *m);
 /* Whether an earlier attempt may have been executed. An event ID proves that it was received. */
 bool http_message_may_have_run(const struct http_message *m);
 
-/* Return the Erlmcp-Attempt of the next attempt. See doc/reference/load-balancers.md. */
+/* Return the Erlmcp-Attempt of the next attempt. See doc/guides/load-balancers.md. */
 const char *http_message_attempt_mark(const struct http_message *m);
 
 /* Return the effect that a cluster's latest error response to `m` states. */
