@@ -223,7 +223,9 @@ class Team(InitDeployment):
         self.members.clear()
         self.members.update({f"node{number}": None for number in self.hosts.machines})
         self.variables["erlmcp_extra_files"] = []
-        self.shell(guides.blocks("operations/hosts.md", "sh", "Adopting an existing cluster")[0])
+        self.shell(
+            guides.blocks("guides/deploy-on-hosts.md", "sh", "Adopting an existing cluster")[0]
+        )
         servers = self.directory / "servers.json"
         servers.write_text(servers.read_text().replace("<masked>", "/srv/lab"))
         cluster_id = self.check_one_cluster()
