@@ -375,7 +375,7 @@ def check_grants(user, allowed, denied):
 def test_rules_of_the_guide_cannot_be_evaded(lab):
     """the guide's rules and each of its other constraints deny values that lead elsewhere, and unlisted arguments"""
     carol = team.User(lab.nodes[0], "carol", groups="contractors")
-    rules, with_owner = guides.blocks(GUIDE, "json")
+    rules, with_owner = guides.blocks(GUIDE, "json")[:2]
     lab.enforce(*json.loads(rules)["rules"])
     check_grants(
         carol,

@@ -14,8 +14,7 @@ from gateway import REJECTED, Gateway
 from host import previous_release
 from lab import wait_until
 
-GUIDE = "guides/confining-servers.md"
-INTRODUCTION = "guides/argument-rules.md"
+GUIDE, SERVERS = "guides/argument-rules.md", "The filesystem and GitHub servers"
 ATTACKS = file_attacks() + github_attacks()
 BELOW_DOCS = {"pattern": r"^/srv/docs(/\w[\w.-]*)+$"}
 
@@ -53,8 +52,10 @@ def test_attacks_succeed_without_constraints(lab, carol):
 
 def test_guide_confines_both_servers(lab, carol):
     """the guide's rules allow ordinary work, and of the attacks only the link that it names succeeds"""
-    report = lab.apply([one for block in guides.blocks(GUIDE, "json") for one in json.loads(block)])
-    assert re.findall("warning: rule.*", report) == guides.blocks(GUIDE, "text")[0].splitlines()
+    files, github = map(json.loads, guides.blocks(GUIDE, "json", SERVERS))
+    (warnings,) = guides.blocks(GUIDE, "text", SERVERS)
+    report = lab.apply(files + github)
+    assert re.findall("warning: rule.*", report) == warnings.splitlines()
     lab.call(carol, "write_file", {"path": "/srv/docs/b", "content": "a draft"})
     assert "a draft" in lab.call(carol, "read_text_file", {"path": "/srv/docs/b"})
     assert "a draft" in lab.call(carol, "read_multiple_files", {"paths": ["/srv/docs/b"]})
@@ -73,12 +74,12 @@ def test_guide_confines_both_servers(lab, carol):
 
 def test_constraints_of_the_introduction(lab, carol):
     """each constraint in the guide to rules on arguments holds on a real tool's argument"""
-    whole, fragment = guides.blocks(INTRODUCTION, "json")
+    whole, fragment = guides.blocks(GUIDE, "json")[:2]
     common = {
         **json.loads(f"{{{fragment}}}")["arguments"]["properties"],
         **json.loads(whole)["rules"][-1]["arguments"]["properties"],
     }
-    table = guides.section(INTRODUCTION, "Other constraints")
+    table = guides.section(GUIDE, "Other constraints")
     several, family, directory, file, items = (
         json.loads(f"{{{row}}}") for row in re.findall(r'\| `(".+)` \|', table)
     )

@@ -3,7 +3,10 @@
  * A rule is ineffective for a tool if it constrains an argument that the tool lacks, and leaves one
  * open that the tool has. Servers ignore unknown arguments, so a caller can satisfy such a rule
  * without being confined. So is a rule whose constraint is for the wrong type.
- * See doc/reference/argument-rules.md. Performs no I/O. */
+ * See doc/guides/argument-rules.md. Performs no I/O.
+ *
+ * Nested arguments are compared too. An argument is open unless every alternative of the rule
+ * constrains it. Arguments that a server does not declare are not covered. */
 #ifndef GATEWAY_ACCESS_RULE_FIT_H
 #define GATEWAY_ACCESS_RULE_FIT_H
 

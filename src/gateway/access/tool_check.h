@@ -1,5 +1,14 @@
 /* Compares the "arguments" of access rules with the input schemas of the tools that they grant.
- * gateway/access/rule_fit.h defines when a rule is ineffective. Performs no I/O. */
+ * gateway/access/rule_fit.h defines when a rule is ineffective. Performs no I/O.
+ *
+ * A new or changed rule is rejected if it is ineffective (rule_fit.h), or if a server's schemas
+ * are too large or too many to compare. A rule in force never blocks a rollback or another
+ * change, and can be edited as long as it gains no callers, ineffective tools, missing
+ * arguments or open ones. The most serious warnings come first: 10 about open arguments, 10
+ * about unknown tools and 100 of each other kind, with a count of the rest.
+ *
+ * Each call is compared with the definition that its caller sees. The alarm does not cover
+ * tools that a server lists only for individual users, and can lag with a large catalog. */
 #ifndef GATEWAY_ACCESS_TOOL_CHECK_H
 #define GATEWAY_ACCESS_TOOL_CHECK_H
 
