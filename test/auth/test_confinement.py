@@ -107,7 +107,7 @@ def test_constraints_of_the_introduction(lab, carol):
 
 def test_example_of_the_reference(lab, carol):
     """the reference's rules give everyone one directory, and no more"""
-    example = guides.blocks("reference/access-rules.md", "json")[0]
+    (example,) = guides.blocks("guides/access-control.md", "json", "The rules file")
     lab.apply(json.loads(example.replace("/srv/public", "/srv/docs"))["rules"])
     assert "a manual" in lab.call(carol, "read_text_file", {"path": "/srv/docs/a"})
     assert lab.escaping_tools(carol, file_attacks()) == set()

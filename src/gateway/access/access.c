@@ -1,3 +1,8 @@
+/* Both the node that receives a request and the node that executes it authorize it. Retries,
+ * resumed streams and the results of tasks are checked against the current rules and the new
+ * request's credential. The arguments of a mutating call are not stored, so a node that no
+ * longer has them checks the tool alone, as does the replay of an HTTP+SSE stream. Missing or
+ * null arguments count as {}. */
 #include "gateway/access/access.h"
 
 #include <inttypes.h>

@@ -1,3 +1,12 @@
+/* The answer is yes if any of the user's API keys is allowed. A user without keys gets the
+ * groups and scopes of their latest OAuth login.
+ *
+ * Without a name, the command lists the user's tools, or with --prompt or --resource, those.
+ * The exit status is 1 if there are none or the user is unknown. Like a client's list, it
+ * includes tools that are allowed only with some arguments. It comes from the shared catalog,
+ * so it lacks tools that only the user's own instance offers, and names the upstreams that may
+ * have some. If an upstream's list is not known yet, the command prints a warning and exits
+ * with 1. */
 #include "gateway/access/query.h"
 
 #include <stdio.h>

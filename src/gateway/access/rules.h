@@ -1,5 +1,5 @@
 /* Access rules: which callers may use which tools, prompts and resources, and who is an operator.
- * The file format is described in doc/reference/access-rules.md. Rules only grant, so their order
+ * The file format is described in doc/guides/access-control.md. Rules only grant, so their order
  * does not affect a decision. Performs no I/O. */
 #ifndef GATEWAY_ACCESS_RULES_H
 #define GATEWAY_ACCESS_RULES_H
