@@ -1,4 +1,4 @@
-"""The policy hook, with a scripted engine: doc/reference/policy-hook.md."""
+"""The policy hook, with a scripted engine: doc/guides/policy-hook.md."""
 
 import concurrent.futures
 import http.server

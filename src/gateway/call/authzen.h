@@ -1,5 +1,11 @@
 /* The messages of the policy hook: the Access Evaluation API of OpenID AuthZEN 1.0, with the
- * properties in doc/reference/policy-hook.md. Performs no I/O. */
+ * properties in doc/guides/policy-hook.md. Performs no I/O.
+ *
+ * A caller without a name has the ID "(shared token)" or "(anonymous caller)". The context
+ * makes Cerbos return its reasons. A call is denied without a request if its arguments have
+ * duplicate keys, keys that differ only in case, a NUL, an unpaired surrogate, a number that a
+ * double cannot hold, or another spelling of a declared argument. If a schema has duplicate
+ * keys or more than 64 levels, all calls of its tool are denied. */
 #ifndef GATEWAY_CALL_AUTHZEN_H
 #define GATEWAY_CALL_AUTHZEN_H
 

@@ -1,4 +1,4 @@
-/* The settings, the HTTP request and the alarm of the policy hook, as doc/reference/policy-hook.md
+/* The settings, the HTTP request and the alarm of the policy hook, as doc/guides/policy-hook.md
  * describes them. The tests play the HTTP client and the clock. */
 #include "gateway/call/policy_hook.h"
 
