@@ -1,3 +1,7 @@
+/* Pins ignore two differences that have no meaning. One is the order of JSON Schema's sets,
+ * such as "required" and "enum", which some servers list differently in each process. The other
+ * is the path of the instance's own home directory in the sandbox, which the pin file shows as
+ * ${erlmcp:home}. */
 #include "upstream/config/pins.h"
 
 #include <stdio.h>
