@@ -1,5 +1,5 @@
 /* The exec provider, which exposes the commands in `mcp_tools_file` as tools, resources and
- * prompts. See doc/reference/custom-tools.md.
+ * prompts. See doc/guides/custom-tools.md.
  *
  * A command receives its parameters as JSON on stdin and writes its result to stdout. Lines on
  * stderr become progress or log notifications. */

@@ -47,7 +47,7 @@ OTHER_METHODS = [
     "notifications/initialized",
     "notifications/roots/list_changed",
 ]
-# The command tool writes its arguments to stdout and stderr (doc/reference/custom-tools.md).
+# The command tool writes its arguments to stdout and stderr (doc/guides/custom-tools.md).
 COMMAND_OUTPUT = [
     {"progress": 1, "total": 2, "message": "m"},
     {"log": "a", "level": "warning"},
