@@ -1,4 +1,4 @@
-"""CA variables, token endpoints, client certificates and ignored keys: doc/reference/authentication.md."""
+"""CA variables, token endpoints, client certificates and ignored keys: doc/guides/authentication.md."""
 
 import base64
 import contextlib

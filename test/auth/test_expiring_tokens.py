@@ -1,4 +1,4 @@
-"""Requests that are open when their token expires: "Open requests" in doc/reference/authentication.md."""
+"""Requests that are open when their token expires: "Open requests" in doc/guides/authentication.md."""
 
 import contextlib
 import pathlib

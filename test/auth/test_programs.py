@@ -333,7 +333,7 @@ def test_client_assertion_rotates():
             write_private(path, signed)
             return signed
 
-        (example,) = guides.blocks("reference/authentication.md", "json")[:1]
+        (example,) = guides.blocks(GUIDE, "json", "Authenticating to HTTP upstreams")
         for old, new in {
             "https://reports.example.com/mcp": web.url,
             "https://login.example.com": provider.issuer,

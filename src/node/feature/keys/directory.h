@@ -79,7 +79,7 @@ json_t *directory_list_users(const struct directory *directory, int64_t now_ms);
 json_t *directory_list_keys(const struct directory *directory, int64_t now_ms);
 
 /* Return a new object whose keys are the IDs of the API keys that are in use and expire soon, as
- * doc/reference/authentication.md defines that. */
+ * doc/guides/authentication.md defines that. */
 json_t *directory_find_expiring_keys(const struct directory *directory, int64_t now_ms);
 
 /* Return the new object that `user show --json` prints, or NULL if there is no such user. */

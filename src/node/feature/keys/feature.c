@@ -1,4 +1,14 @@
-/* API keys and blocked users (doc/guides/authentication.md). gateway/auth enforces them. */
+/* API keys and blocked users (doc/guides/authentication.md). gateway/auth enforces them.
+ *
+ * A key is not expiring if it has expired, its user is blocked, or it has been replaced: its
+ * user has a newer key with more than 14 days left, and has not used the old one since that was
+ * created, or for eight days. Each node records a key's use once an hour, so a replaced key
+ * that is still in use is expiring again within an hour.
+ *
+ * A block covers every name of the account. It does not stop an instance that only a
+ * subscription has started for a JWT access token, if its user has neither signed in nor called
+ * an upstream on that node since the node started. Until the members have agreed on the time, a
+ * credential that can expire gets status 503. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
