@@ -50,7 +50,7 @@ static void discover_server(struct http_fetch *fetch, const struct upstream_conf
 	}
 	if (discovery.server == NULL)
 		upstream_config_warn(config, UPSTREAM_LOG_WARNING, "oauth",
-		                     "see doc/reference/oauth-options.md",
+		                     "see doc/guides/connected-accounts.md",
 		                     "users cannot connect: %s", discovery.error);
 	discovery_close(&discovery);
 }

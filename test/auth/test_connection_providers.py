@@ -1,4 +1,4 @@
-"""Connecting accounts at authorization servers that deviate, fail, change or lie. See doc/reference/oauth-options.md."""
+"""Connecting accounts at authorization servers that deviate, fail, change or lie. See doc/guides/connected-accounts.md."""
 
 import concurrent.futures
 import contextlib

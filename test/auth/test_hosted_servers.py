@@ -1,4 +1,4 @@
-"""The recipes of doc/guides/hosted-servers.md, as written, in a network namespace that has only loopback."""
+"""The recipes of doc/guides/connected-accounts.md, as written, in a network namespace that has only loopback."""
 
 import contextlib
 import html
@@ -18,7 +18,7 @@ from http_upstream import Proxy
 from lab import WAIT_TIMEOUT_S, wait_until
 from sign_in_cluster import SignInCluster
 
-PAGE = "guides/hosted-servers.md"
+PAGE = "guides/connected-accounts.md"
 
 
 def approve(url, proxy, authority):
@@ -48,7 +48,8 @@ def test_recipe(imitation, tmp_path):
     """a user connects, their first call succeeds, tokens are refreshed, and a revoked login yields a new link"""
     if reason := fabric.why_no_namespaces():
         pytest.skip(f"network namespaces are not available: {reason}")
-    (recipe,) = guides.blocks(PAGE, "json", HEADINGS[imitation])
+    section = guides.section(PAGE).split(f"\n### {HEADINGS[imitation]}\n")[1].split("\n#")[0]
+    (recipe,) = re.findall(r"```json\n(.*?)```", section, re.DOTALL)
     (name,) = servers = json.loads(recipe)
     authority = certificates.Authority(str(tmp_path))
     with fabric.private_loopback(), imitation(authority) as vendor, Proxy() as proxy, SignInCluster(

@@ -1,4 +1,4 @@
-"""A server with "oauth" gets no request of a user without a login. See doc/reference/oauth-options.md."""
+"""A server with "oauth" gets no request of a user without a login. See doc/guides/connected-accounts.md."""
 
 import concurrent.futures
 import json

@@ -1,5 +1,15 @@
 /* An authorization server's metadata (RFC 8414; OpenID Connect Discovery), and access to the other
- * JSON documents that it sends. */
+ * JSON documents that it sends.
+ *
+ * These rules apply to connected accounts. Without "issuer", the authorization server and all
+ * its endpoints must be on the upstream's host, on any port. With it, erlmcp reads only that
+ * issuer's metadata, whichever server the upstream names, and accepts another "issuer" in it.
+ * An authorization endpoint on a third host must be named as "authorizationUrl". With both that
+ * and "tokenUrl", the issuer's metadata is not read at all. Metadata may redirect within its
+ * origin, as may the identity provider's keys and userinfo.
+ *
+ * Each node repeats discovery every hour, or every minute while it fails, and reports a failure
+ * in "upstreams", "doctor" and the log. Existing connections do not depend on it. */
 #ifndef AUTH_OAUTH_CLIENT_METADATA_H
 #define AUTH_OAUTH_CLIENT_METADATA_H
 

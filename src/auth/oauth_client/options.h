@@ -1,4 +1,4 @@
-/* The operator's settings for an OAuth client (doc/reference/oauth-options.md).
+/* The operator's settings for an OAuth client (doc/guides/connected-accounts.md).
  *
  * Parsed options are a JSON object with the keys of the configuration. "params" and "tokenParams"
  * are objects of strings, with null for a parameter to omit, and "resource" and "audience" have

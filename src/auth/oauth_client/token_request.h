@@ -1,5 +1,35 @@
 /* Requests to an authorization server's token and revocation endpoints, and what their responses
- * mean (RFC 6749, 2.3.1, 5.1 and 5.2; RFC 7009). No I/O. */
+ * mean (RFC 6749, 2.3.1, 5.1 and 5.2; RFC 7009). No I/O.
+ *
+ * RFC 6749 requires the client ID and secret to be form-encoded in a Basic header, but some
+ * servers do not decode them. If a server rejects the client, the request is repeated in
+ * another way, and the way that works is remembered:
+ *
+ * - Sign-in: Basic, unencoded Basic, the body; as far as the metadata lists them.
+ * - Connected accounts: the body if the server supports it; otherwise Basic, unencoded Basic.
+ * - Client credentials: the body, Basic, unencoded Basic.
+ *
+ * "authMethod" limits this to the body, or to the two forms of Basic. A code or refresh token
+ * is sent again only after an error about the client. If that fails too, erlmcp keeps the
+ * user's token. Revocation requests are repeated in the same way.
+ *
+ * Some identity providers check the code before a secret in the body. If only the body seems to
+ * work, erlmcp's check of the provider also sends a wrong secret, and passes only if that is
+ * rejected.
+ *
+ * After a failed refresh, the user logs in again and the token is deleted for invalid_grant,
+ * interaction_required, mfa_required or a vendor's equivalent. The user retries later and the
+ * token is kept for an error about the client, 401, 429, 5xx, an error page or no answer. After
+ * any other 400, 403 unauthorized_client or a 401 about the token, the user logs in again, and
+ * the token is kept until it is replaced or expires.
+ *
+ * If the provider sends Retry-After, the node does not send that user's token again until the
+ * delay has passed, or for at most an hour. A call waits for up to ten seconds, and otherwise
+ * fails with the remaining delay. Requests for keys and for the client credentials grant wait
+ * likewise. A user's token may have up to 16 KiB.
+ *
+ * Users see at most the status and "error". Operators also get the first 300 bytes of the
+ * description, without the secrets of the request. */
 #ifndef AUTH_OAUTH_CLIENT_TOKEN_REQUEST_H
 #define AUTH_OAUTH_CLIENT_TOKEN_REQUEST_H
 

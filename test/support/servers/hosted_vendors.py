@@ -1,4 +1,4 @@
-"""Imitations of hosted MCP servers and their authorization servers, for doc/guides/hosted-servers.md.
+"""Imitations of hosted MCP servers and their authorization servers, for doc/guides/connected-accounts.md.
 
 Each serves all of a vendor's host names on 127.0.0.1:443, and answers only at the published URLs. Clients reach it
 through http_upstream.Proxy. `published` has the members of the server metadata that matter to a client.
