@@ -6,8 +6,17 @@
  *   mcp/client/http.c  sessions, SSE resumption and retries, shared with HTTP upstreams
  *
  * The bridge is a sans-I/O state machine: the caller passes in events and the time, and executes
- * the actions returned by bridge_next_action(). See doc/reference/stdio.md and the "stdio" and
- * "Streamable HTTP" transports of MCP 2025-11-25 and 2026-07-28. */
+ * the actions returned by bridge_next_action(). See doc/guides/connecting.md and the "stdio" and
+ * "Streamable HTTP" transports of MCP 2025-11-25 and 2026-07-28.
+ *
+ * If the session has expired, the bridge creates a new one with the same log level and
+ * subscriptions. Mutating calls that it sent in the old session are not sent again, and end
+ * with "Outcome unknown".
+ *
+ * A proxy in front of the nodes may resend too, so the bridge relies on the header
+ * Erlmcp-Effect to learn whether an attempt counts. When a node rejects a request, that header
+ * has the claim that the error's text makes: "none" (the call did not run), "unknown",
+ * "unproven" (an earlier attempt may have run) or "unstated". */
 #ifndef MCP_BRIDGE_BRIDGE_H
 #define MCP_BRIDGE_BRIDGE_H
 
