@@ -167,7 +167,8 @@ def test_our_own_variables_are_known(host):
     for part in "doc", "scripts", "deploy", "tools", "examples", "README.md", "compose.yaml":
         top = pathlib.Path(TOP, part)
         for path in top, *top.rglob("*"):
-            if path.is_file() and not {"internals", "node_modules", "__pycache__"} & {*path.parts}:
+            parts = set(path.relative_to(TOP).parts)
+            if path.is_file() and not {"internals", "node_modules", "__pycache__"} & parts:
                 names.update(re.findall(rb"\bERLMCP_[A-Z0-9_]*[A-Z0-9]\b", path.read_bytes()))
     settings = host.run("erlmcp config --help --markdown").stdout
     others = {name.decode() for name in names} - set(re.findall(r"`(ERLMCP_\w+)`", settings))
