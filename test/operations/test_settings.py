@@ -174,6 +174,7 @@ def test_our_own_variables_are_known(host):
     others = {name.decode() for name in names} - set(re.findall(r"`(ERLMCP_\w+)`", settings))
     others -= {"ERLMCP_DIR", "ERLMCP_ROOT", "ERLMCP_SYS_CONFIG", "ERLMCP_VM_ARGS"}
     assert "ERLMCP_KEY" in others
+    others.add("ERLMCP_MCP_RULE_FILE")  # misspelled, to show that the check reports what it should
     output = host.run("erlmcp --dir node validate", None, **dict.fromkeys(others, "1")).stdout
     assert re.findall(r"unknown environment variable (\w+)", output) == ["ERLMCP_MCP_RULE_FILE"]
 
