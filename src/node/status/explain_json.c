@@ -53,7 +53,8 @@ static json_t *encode_inputs(const struct cluster_explanation *e)
 static bool is_serving_cause(enum cause cause)
 {
 	return cause == CAUSE_ALL_REACHABLE || cause == CAUSE_MEMBER_UNREACHABLE ||
-	       cause == CAUSE_PARTIAL_PARTITION || cause == CAUSE_DISK_STALLED;
+	       cause == CAUSE_PARTIAL_PARTITION || cause == CAUSE_DISK_STALLED ||
+	       cause == CAUSE_LEASE_RUNNING_OUT;
 }
 
 /* Timing advice is not part of the node's health, so it only replaces "No action is needed". */

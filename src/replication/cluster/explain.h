@@ -12,6 +12,10 @@
 #include "replication/cluster/cluster.h"
 #include "replication/cluster/remedies.h"
 
+#define REMEDY_MINORITY                                                                  \
+	"Start the unreachable members or restore connectivity to them. If they form a " \
+	"connected majority, they continue to serve (RB-008, RB-010)."
+
 /* Causes of a node's cluster state: X(enum suffix, identifier, rule, runbook section, remedy). */
 #define CAUSE_MAP(X)                                                                               \
 	X(NOT_BOOTSTRAPPED, "not_bootstrapped",                                                    \
@@ -56,6 +60,11 @@
 	  "RB-008, Step 3: Majority Partition Operations",                                         \
 	  "Service continues. Start the unreachable member or restore connectivity to it. "        \
 	  "Run `erlmcp-admin may-stop NODE` before stopping another.")                             \
+	X(LEASE_RUNNING_OUT, "lease_running_out",                                                  \
+	  "Too few members are reachable, so this node serves only until its lease expires.",      \
+	  "RB-008, Step 1: Verify Partition Status",                                               \
+	  "This node is about to reject requests. Start the unreachable members or restore "       \
+	  "connectivity to them.")                                                                 \
 	X(PARTIAL_PARTITION, "link_cut",                                                           \
 	  "A majority confirms the leader, so this node is serving. All members are up, "          \
 	  "but some cannot reach each other.",                                                     \
@@ -91,9 +100,10 @@
 	X(MINORITY, "minority",                                                                    \
 	  "The lease has expired and too few members are reachable: a minority must not "          \
 	  "serve.",                                                                                \
-	  "RB-008, Step 1: Verify Partition Status",                                               \
-	  "Start the unreachable members or restore connectivity to them. If they form a "         \
-	  "connected majority, they continue to serve (RB-008, RB-010).")                          \
+	  "RB-008, Step 1: Verify Partition Status", REMEDY_MINORITY)                              \
+	X(NO_SUCCESSOR, "no_successor",                                                            \
+	  "The leader has been lost, and too few members are reachable to elect another.",         \
+	  "RB-008, Step 1: Verify Partition Status", REMEDY_MINORITY)                              \
 	X(NO_LEADER, "no_leader",                                                                  \
 	  "The lease has expired, but a majority is reachable and is electing a leader.",          \
 	  "RB-010, Step 2: Identify Partition Type",                                               \

@@ -164,6 +164,21 @@ static bool has_lost_most_disks(const struct cluster *c, enum cluster_state stat
 	       (state == CLUSTER_FORMING || state == CLUSTER_FENCED);
 }
 
+/* The remedies for some causes promise further service or an election, which takes a majority. */
+static enum cause cause_in_minority(enum cause cause)
+{
+	switch (cause) {
+	case CAUSE_MEMBER_UNREACHABLE:
+		return CAUSE_LEASE_RUNNING_OUT;
+	case CAUSE_LEADER_LOST:
+	case CAUSE_LEASE_RELEASED:
+	case CAUSE_STEPPED_DOWN:
+		return CAUSE_NO_SUCCESSOR;
+	default:
+		return cause;
+	}
+}
+
 enum cause state_reason_cause(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
                               enum cluster_state state)
 {
@@ -180,8 +195,11 @@ enum cause state_reason_cause(const struct cluster *c, const struct raft_view *r
 		return CAUSE_DISK_HUNG;
 	if (refusal == REFUSAL_WRONG_COOKIE)
 		return CAUSE_WRONG_COOKIE;
-	return refusal == REFUSAL_DUPLICATE_NAME ? CAUSE_DUPLICATE_NAME
-	                                         : state_cause(c, raft, now_us, state);
+	if (refusal == REFUSAL_DUPLICATE_NAME)
+		return CAUSE_DUPLICATE_NAME;
+	if (cluster_in_minority(c, raft))
+		return cause_in_minority(state_cause(c, raft, now_us, state));
+	return state_cause(c, raft, now_us, state);
 }
 
 /* --- Message formatting ---------------------------------------------------------------------- */

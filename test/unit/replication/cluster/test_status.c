@@ -51,6 +51,35 @@ TEST(one_way_partition_shows_direction_on_every_node)
 	sim_free(s);
 }
 
+/* Run the cluster, and check at every millisecond that the remedy fits the numbers beside it. */
+static void assert_minority_promises_nothing(struct sim *s, char node)
+{
+	struct cluster_status status;
+
+	for (int i = 0; i < 1000; i++) {
+		sim_run_ms(s, 1);
+		sim_status(s, node, &status);
+		if (status.reachable >= status.needed)
+			continue;
+		assert_null(strstr(status.remedy, "Service continues"));
+		assert_null(strstr(status.remedy, "Wait"));
+	}
+	assert_int_equal(status.side, SIDE_MINORITY);
+}
+
+TEST(last_node_promises_neither_service_nor_an_election)
+{
+	for (int survivor = 0; survivor < 3; survivor++) {
+		struct sim *s = sim_new_serving(3, NULL);
+
+		sim_kill(s, (char)('a' + (survivor + 1) % 3));
+		sim_run_ms(s, 3000);
+		sim_kill(s, (char)('a' + (survivor + 2) % 3));
+		assert_minority_promises_nothing(s, (char)('a' + survivor));
+		sim_free(s);
+	}
+}
+
 TEST(minority_shows_quorum_counts_and_countdown)
 {
 	struct sim *s = sim_new_serving(3, NULL);
