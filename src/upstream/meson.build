@@ -13,6 +13,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'config/user_values.c', 'config/variables.c', 'core/backoff.c', 'core/options.c',
   'diagnostics/call_window.c', 'diagnostics/crash_summary.c',
   'diagnostics/failure_sources.c', 'diagnostics/health.c',
+  'diagnostics/streak.c', 'diagnostics/verdict.c', 'outcomes.c',
   'diagnostics/output.c', 'diagnostics/output_log.c', 'instance/assignment.c', 'instance/calls.c', 'instance/companion.c',
   'instance/credential.c', 'instance/instance.c', 'instance/isolation.c', 'instance/lists.c',
   'instance/handover.c',

@@ -107,6 +107,25 @@ static void confirm_connection(struct upstream *up, struct call *call)
 		provider_result_send(call, text_view(text), NULL);
 }
 
+static bool is_for_companion(const struct upstream *up, const struct call *call)
+{
+	return call->session == 0 && companion_serves_calls(up);
+}
+
+/* Return whether it is the upstream's fault that the call's instance cannot be started. */
+static bool is_down_for(struct upstream *up, const struct call *call)
+{
+	const struct instance *own = upstream_find_instance(up, &call->affinity_key);
+
+	if (!is_for_companion(up, call))
+		return own != NULL && instance_is_down(own);
+	QUEUE_EACH (const struct instance, inst, &up->instances, link) {
+		if (inst->role == INSTANCE_COMPANION && instance_is_down(inst))
+			return true;
+	}
+	return false;
+}
+
 static void start_with_credential(struct upstream *up, struct call *call, const char *credential)
 {
 	char reason[UPSTREAM_REASON_MAX];
@@ -118,7 +137,7 @@ static void start_with_credential(struct upstream *up, struct call *call, const 
 		confirm_connection(up, call);
 		return;
 	}
-	inst = call->session == 0 && companion_serves_calls(up)
+	inst = is_for_companion(up, call)
 	           ? upstream_start_companion(up, reason)
 	           : upstream_start_instance(up, &call->affinity_key, &call->context, credential,
 	                                     reason);
@@ -128,6 +147,8 @@ static void start_with_credential(struct upstream *up, struct call *call, const 
 	}
 	if (call_reroute(call, REROUTE_CANNOT_START))
 		return;
+	if (is_down_for(up, call))
+		upstream_count_failure(up, call, reason);
 	(void)snprintf(text, sizeof text, "%.64s: %.900s", up->config->name, reason);
 	provider_result_refuse(call, text, NULL);
 }
@@ -248,7 +269,7 @@ void upstream_free(struct upstream *up)
 	json_decref(up->logged_hints);
 	json_decref(up->refreshed_users);
 	free(up->account);
-	free(up->health);
+	health_tracker_free(up->health);
 	free(up->output);
 	package_free(up->package);
 	free(up);

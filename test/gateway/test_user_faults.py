@@ -56,7 +56,7 @@ def test_failed_start():
 
 
 def test_failed_calls():
-    """one user's errors do not make an upstream failing, but those of two users do"""
+    """a few errors of one user do not make an upstream failing, but those of two users do"""
 
     def failing_after(failures):
         def scrape():
@@ -73,15 +73,15 @@ def test_failed_calls():
     with fragile_lab(1, state="user") as lab:
         node = lab.serve("fragile").nodes[0]
         alice, bob = (team.User(node, name) for name in ("alice", "bob"))
-        for user in [bob] * 6 + [alice] + [bob] * 6:
+        for user in [bob] * 4 + [alice] + [bob] * 3:
             assert "error" in user.request(
                 "tools/call", name="quote", arguments={"text": "no", "how": "error"}
             )
-        assert failing_after(13) == 0
+        assert failing_after(8) == 0
         assert "error" in alice.request(
             "tools/call", name="quote", arguments={"text": "no", "how": "error"}
         )
-        assert failing_after(14) == 1
+        assert failing_after(9) == 1
 
 
 def test_redaction_confirms_no_guesses():

@@ -46,21 +46,31 @@ static void print_latency(struct buf *b, const json_t *u)
 		           json_number_value(p99));
 }
 
+static void print_recent_calls(struct buf *b, const json_t *u)
+{
+	const long long calls = json_get_int(u, "recent_calls");
+	const long long tool_errors = json_get_int(u, "recent_tool_errors");
+
+	if (calls == 0)
+		return;
+	buf_printf(b, "      last 5 min: %lld call%s, %.0f%% failed", calls, calls == 1 ? "" : "s",
+	           100.0 * (double)json_get_int(u, "recent_failures") / (double)calls);
+	if (tool_errors > 0)
+		buf_printf(b, ", %.0f%% tool errors", 100.0 * (double)tool_errors / (double)calls);
+	buf_printf(b, "\n");
+}
+
 static void print_call_errors(struct formatter *p, const json_t *u)
 {
 	const long long failed = json_get_int(u, "calls_failed");
 	const long long tool_errors = json_get_int(u, "tool_errors");
-	const long long recent = json_get_int(u, "recent_calls");
 	char age[DURATION_TEXT_MAX];
 
 	if (json_get_str(u, "last_denial")[0] != '\0') {
 		buf_printf(p->out, "      sandbox denied:");
 		format_wrapped(p, json_get_str(u, "last_denial"), 6, 22);
 	}
-	if (recent > 0)
-		buf_printf(p->out, "      last 5 min: %lld call%s, %.0f%% failed\n", recent,
-		           recent == 1 ? "" : "s",
-		           100.0 * (double)json_get_int(u, "recent_failures") / (double)recent);
+	print_recent_calls(p->out, u);
 	if (failed + tool_errors == 0)
 		return;
 	buf_printf(p->out, "      calls: %lld, %lld failed, %lld tool error%s",
@@ -147,6 +157,7 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 	char duration[DURATION_TEXT_MAX];
 	const long long clients = json_get_int(u, "clients");
 	const long long restarts = json_get_int(u, "restarts");
+	const char *cause = json_get_str(u, "failing_cause");
 	const char *state = is_failing(u) && !has_failed(u) ? "failing" : json_get_str(u, "state");
 
 	buf_printf(b, "  %-24s ", node);
@@ -164,6 +175,11 @@ static void print_node_row(struct formatter *p, const char *node, const json_t *
 	} else if (restarts > 0 && json_get_str(u, "why")[0] != '\0') {
 		buf_printf(b, "      last exit:");
 		format_wrapped(p, json_get_str(u, "why"), 6, 17);
+	}
+	if (cause[0] != '\0' && !has_failed(u) &&
+	    strcmp(cause, json_get_str(u, "list_error")) != 0) {
+		buf_printf(b, "      cause:");
+		format_wrapped(p, cause, 6, 13);
 	}
 	if (!has_failed(u) && json_get_str(u, "list_error")[0] != '\0') {
 		buf_printf(b, "      ");

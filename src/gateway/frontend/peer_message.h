@@ -20,6 +20,7 @@ enum peer_handler {
 	PEER_HANDLER_CHANGE,        /* gateway/revision/change.c */
 	PEER_HANDLER_FILES,         /* gateway/revision/files.c */
 	PEER_HANDLER_FAILURES,      /* node/feature/account/failure_search.c */
+	PEER_HANDLER_OUTCOMES,      /* upstream/outcomes.h */
 	PEER_HANDLERS,
 };
 
@@ -47,6 +48,7 @@ enum peer_handler {
 	X(FILES_SERVERS_DIGEST, 'V', FILES)            \
 	X(FILES_RULES_DIGEST, 'U', FILES)              \
 	X(FILES_CREDENTIALS, 'K', FILES)               \
+	X(UPSTREAM_OUTCOMES, 'O', OUTCOMES)            \
 	X(FAILURES_QUERY, 'Q', FAILURES)               \
 	X(FAILURES_REPLY, 'f', FAILURES)
 

@@ -73,6 +73,10 @@ json_t *upstreams_json(const struct upstream_stats *stats, size_t n)
 
 		(void)json_object_set_new(upstream, "working",
 		                          json_boolean(stats[i].check == UPSTREAM_CHECK_PASSED));
+		(void)json_object_set_new(upstream, "failing_cause",
+		                          text_or_null(stats[i].failing_cause));
+		(void)json_object_set_new(upstream, "recent_tool_errors",
+		                          json_integer((json_int_t)stats[i].recent_tool_errors));
 		(void)json_object_set_new(upstream, "package", package_json(&stats[i].package));
 		(void)json_array_append_new(list, upstream);
 	}

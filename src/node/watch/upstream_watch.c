@@ -1,4 +1,4 @@
-/* Raises an alarm when an upstream cannot be started on this node, or fails most calls. The
+/* Raises an alarm when an upstream cannot be started on this node, or is failing. The
  * cluster would otherwise appear healthy. */
 #include "node/watch/upstream_watch.h"
 
@@ -19,21 +19,14 @@ static void describe(enum alarm alarm, struct affected affected, char ret[ALARM_
 {
 	const struct upstream_stats *u = affected.first;
 	char others[80] = "";
-	char counts[80] = "";
-	const char *error = alarm == ALARM_UPSTREAM ? u->last_error : u->list_error;
 
-	if (alarm == ALARM_UPSTREAM_FAILING && u->mostly_failing_ms >= ALARM_DELAY_MS) {
-		error = u->health.last_error;
-		(void)snprintf(counts, sizeof counts, "%llu of %llu recent calls failed, last: ",
-		               (unsigned long long)u->recent_failures,
-		               (unsigned long long)u->recent_calls);
-	}
 	if (affected.n > 1)
 		(void)snprintf(others, sizeof others, ". `erlmcp-admin upstreams` shows %zu more",
 		               affected.n - 1);
 	(void)snprintf(ret, ALARM_TEXT_MAX,
-	               "%.64s: %s%.200s. Run `erlmcp-admin logs %.64s` and see RB-011%s", u->name,
-	               counts, error, u->name, others);
+	               "%.64s: %.*s. Run `erlmcp-admin logs %.64s` and see RB-011%s", u->name,
+	               alarm == ALARM_UPSTREAM ? 200 : 260,
+	               alarm == ALARM_UPSTREAM ? u->last_error : u->failing_cause, u->name, others);
 }
 
 /* Make the alarm name the first affected upstream, or clear it. *subject is the one it names now.
@@ -63,8 +56,7 @@ void upstream_watch_update(struct node *n)
 
 		if (u->state == UPSTREAM_FAILED && u->state_age_ms >= ALARM_DELAY_MS)
 			down = (struct affected){u, down.n + 1};
-		else if (u->mostly_failing_ms >= ALARM_DELAY_MS ||
-		         (u->state != UPSTREAM_FAILED && u->list_failing_ms >= ALARM_DELAY_MS))
+		else if (u->failing_ms >= ALARM_DELAY_MS)
 			failing = (struct affected){u, failing.n + 1};
 	}
 	set_alarm(n, ALARM_UPSTREAM, down, &n->upstream_down);

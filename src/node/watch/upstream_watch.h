@@ -4,7 +4,7 @@
 struct node;
 
 /* Raise ALARM_UPSTREAM while an upstream has been unable to start for at least 10 s, and
- * ALARM_UPSTREAM_FAILING while most calls to one that can start have been failing for that long.
+ * ALARM_UPSTREAM_FAILING while one that can start has been failing for that long.
  * Call after the node's upstream statistics are updated. */
 void upstream_watch_update(struct node *n);
 

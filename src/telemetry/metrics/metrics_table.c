@@ -410,7 +410,7 @@ static const struct metric core_metrics[] = {
 		 "Calls from this node to the upstream that timed out, were lost or returned a JSON-RPC error that does not blame the request.",
 		 metrics_write_upstream_failures),
 	LABELED(GAUGE, REQUESTS, "erlmcp_upstream_failing", "", "server",
-		 "1 if the upstream's tools cannot be listed, most recent calls from this node to it failed, or the last 5 all failed or returned a tool error, the latest within 5 minutes. One user's errors are not enough.",
+		 "1 if the upstream is failing on this node: its tools cannot be listed, most recent calls failed, or 10 calls in a row failed in the cluster. Tool errors count only if they come from two users.",
 		 metrics_write_upstream_failing),
 	GAUGE(REQUESTS, "erlmcp_scrape_render_seconds", "seconds",
 	      "Time taken to render the previous metrics scrape.",

@@ -34,17 +34,11 @@ enum upstream_check {
 	UPSTREAM_CHECK_SKIPPED,
 };
 
-enum {
-	UPSTREAM_FAILING_CALLS = 5, /* unsuccessful calls in a row that make an upstream failing */
-	UPSTREAM_FAILING_MS = 300000, /* how long it stays so without further calls */
-};
-
 /* How the calls from this node to an upstream have ended. Cancellations and errors that blame the
  * request, such as invalid params, change nothing here. */
 struct upstream_health {
 	uint64_t failures;    /* timeouts, lost calls and JSON-RPC errors */
 	uint64_t tool_errors; /* results with isError */
-	uint64_t streak;      /* failures and tool errors since the last success */
 	int64_t last_ms;      /* monotonic time of the latest failure or tool error */
 	char last_error[256]; /* its description; printable, with secrets redacted */
 };
@@ -90,11 +84,13 @@ struct upstream_stats {
 	struct upstream_health health;
 	int64_t last_call_error_age_ms; /* valid if health.last_error is not empty */
 	uint64_t recent_calls; /* in the last 5 minutes, with a result or one of recent_failures */
-	uint64_t recent_failures;  /* errors, timeouts and lost calls that the upstream caused */
-	uint64_t recent_rerouted;  /* those of them that another node then tried again */
-	int64_t mostly_failing_ms; /* for how long most recent calls have been failing, or 0 */
-	bool failing; /* most recent calls or a vital list fail, or see UPSTREAM_FAILING_CALLS */
-	char list_error[256];    /* why the latest attempt to fetch a list failed, or empty */
+	uint64_t recent_failures;    /* errors, timeouts and lost calls that the upstream caused */
+	uint64_t recent_rerouted;    /* those of them that another node then tried again */
+	uint64_t recent_tool_errors; /* recent calls whose result had isError */
+	bool failing;                /* the verdict of upstream/diagnostics/verdict.h */
+	int64_t failing_ms;          /* for how long it has been failing, or 0 */
+	char failing_cause[280];     /* why, or empty */
+	char list_error[256];        /* why the latest attempt to fetch a list failed, or empty */
 	int64_t list_failing_ms; /* for how long a vital list has been failing, or 0. That is the
 	                            tools, or any list if there are no tools. */
 	char last_error[256];    /* empty if the upstream has never failed */

@@ -1,9 +1,10 @@
 #include "upstream/diagnostics/health.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "lib/base/alloc.h"
-#include "lib/base/principal.h"
 #include "lib/base/printable.h"
 #include "mcp/catalog.h"
 #include "mcp/protocol.h"
@@ -11,8 +12,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/policy.h"
 #include "upstream/core/state.h"
-#include "upstream/diagnostics/call_window.h"
-#include "upstream/diagnostics/failure_sources.h"
+#include "upstream/diagnostics/verdict.h"
 
 struct list_failure {
 	char error[256]; /* empty if the latest fetch succeeded */
@@ -25,12 +25,11 @@ struct health_tracker {
 	uint64_t restarts;
 	struct histogram latency;
 	struct upstream_health calls;
-	struct failure_sources streak_sources; /* of calls.streak */
-	struct call_window recent;
-	struct call_window rerouted;           /* those of its failures that were tried again */
-	struct failure_sources recent_sources; /* of its failures since it last recovered */
-	int64_t mostly_failing_since_ms; /* see call_window_mostly_fails(); 0 if it is false */
-	enum upstream_state state;       /* at the last report */
+	struct call_evidence evidence;
+	struct call_window rerouted;    /* those of its recent failures that were tried again */
+	struct call_window tool_errors; /* those of its recent calls that had isError */
+	int64_t failing_since_ms;       /* 0 if it was healthy at the last report */
+	enum upstream_state state;      /* at the last report */
 	int64_t state_since_ms;
 	struct list_failure lists[CATALOG_KINDS]
 	                         [MCP_GENERATIONS]; /* by kind, then by `sessionless` */
@@ -41,10 +40,22 @@ struct health_tracker *health_tracker_new(void)
 	struct health_tracker *tracker = xcalloc(1, sizeof *tracker);
 
 	tracker->latency.scale = SCALE_CALL;
+	tracker->evidence.streak = streak_new();
 	return tracker;
 }
 
-static void extend_streak(struct upstream *up, const struct call *call, const char *reason)
+void health_tracker_free(struct health_tracker *tracker)
+{
+	streak_free(tracker->evidence.streak);
+	free(tracker);
+}
+
+struct streak *upstream_streak(const struct upstream *up)
+{
+	return up->health->evidence.streak;
+}
+
+static void record_error(struct upstream *up, const struct call *call, const char *reason)
 {
 	struct upstream_health *health = &up->health->calls;
 	const bool listed_tool =
@@ -52,10 +63,7 @@ static void extend_streak(struct upstream *up, const struct call *call, const ch
 	char text[UPSTREAM_REASON_MAX];
 	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
-	health->streak++;
 	health->last_ms = upstream_set_now_ms(up->set);
-	failure_sources_add(&up->health->streak_sources, health->last_ms,
-	                    call->context.caller.principal);
 	(void)snprintf(text, sizeof text, "%.64s: %.300s",
 	               listed_tool ? call->entry->name : call->method, reason);
 	upstream_redact(up->config, text, sizeof text);
@@ -64,32 +72,32 @@ static void extend_streak(struct upstream *up, const struct call *call, const ch
 		(void)snprintf(health->last_error, sizeof health->last_error, "%s", buf_text(&b));
 }
 
-static void count_recent(struct upstream *up, const struct call *call, bool failed)
+static void count_attempt(struct upstream *up, const struct call *call, enum streak_outcome outcome)
 {
-	const char *principal = call->context.caller.principal;
-	const int64_t now_ms = upstream_set_now_ms(up->set);
+	evidence_add_attempt(
+	    &up->health->evidence, upstream_set_now_ms(up->set),
+	    (struct judged_call){outcome, call->context.caller.principal, call->session});
+}
 
-	call_window_add(&up->health->recent, now_ms,
-	                principal_group(principal) != 0 ? principal_name_hash(principal)
-	                                                : call->session,
-	                failed);
-	if (failed)
-		failure_sources_add(&up->health->recent_sources, now_ms, principal);
-	else if (call_window_has_recovered(&up->health->recent))
-		up->health->recent_sources = (struct failure_sources){0};
+static void count_outcome(struct upstream *up, const struct call *call, enum streak_outcome outcome)
+{
+	streak_add(upstream_streak(up), upstream_set_now_ms(up->set), outcome,
+	           call->context.caller.principal);
 }
 
 /* The text of a tool error is not kept, because it is the user's data. */
 void upstream_count_result(struct upstream *up, const struct call *call, const json_t *result)
 {
-	count_recent(up, call, false);
-	if (!mcp_result_is_error(payload_bytes(result))) {
-		up->health->calls.streak = 0;
-		up->health->streak_sources = (struct failure_sources){0};
+	const enum streak_outcome outcome =
+	    mcp_result_is_error(payload_bytes(result)) ? STREAK_TOOL_ERROR : STREAK_SUCCESS;
+
+	count_attempt(up, call, outcome);
+	count_outcome(up, call, outcome);
+	if (outcome == STREAK_SUCCESS)
 		return;
-	}
 	up->health->calls.tool_errors++;
-	extend_streak(up, call, "the result has isError set");
+	call_window_add(&up->health->tool_errors, upstream_set_now_ms(up->set), 0, true);
+	record_error(up, call, "the result has isError set");
 }
 
 void upstream_count_error(struct upstream *up, const struct call *call, const json_t *error)
@@ -105,17 +113,28 @@ void upstream_count_error(struct upstream *up, const struct call *call, const js
 		(void)snprintf(reason, sizeof reason, "error %" JSON_INTEGER_FORMAT ": %.200s",
 		               json_integer_value(code),
 		               json_is_string(message) ? json_string_value(message) : "");
-		upstream_count_failure(up, call, reason, true);
+		upstream_count_failure(up, call, reason);
 	}
 }
 
-void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason,
-                            bool upstream_at_fault)
+void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason)
+{
+	upstream_count_failed_attempt(up, call, reason, true);
+	upstream_count_last_attempt(up, call);
+}
+
+void upstream_count_failed_attempt(struct upstream *up, const struct call *call, const char *reason,
+                                   bool upstream_at_fault)
 {
 	up->health->calls.failures++;
 	if (upstream_at_fault)
-		count_recent(up, call, true);
-	extend_streak(up, call, reason);
+		count_attempt(up, call, STREAK_FAILURE);
+	record_error(up, call, reason);
+}
+
+void upstream_count_last_attempt(struct upstream *up, const struct call *call)
+{
+	count_outcome(up, call, STREAK_FAILURE);
 }
 
 void upstream_count_reroute(struct upstream *up)
@@ -200,19 +219,57 @@ static void report_lists(const struct health_tracker *tracker, int64_t now_ms,
 	}
 }
 
+static void describe_verdict(enum verdict verdict, struct upstream_stats *stats)
+{
+	char *cause = stats->failing_cause;
+	const size_t size = sizeof stats->failing_cause;
+
+	switch (verdict) {
+	case VERDICT_HEALTHY:
+		break;
+	case VERDICT_MOSTLY_FAILS:
+		(void)snprintf(
+		    cause, size, "%" PRIu64 " of %" PRIu64 " recent calls failed, last: %.200s",
+		    stats->recent_failures, stats->recent_calls, stats->health.last_error);
+		break;
+	case VERDICT_FAILURES:
+		(void)snprintf(cause, size, "at least %d calls in a row failed, last: %.200s",
+		               STREAK_FAILURES, stats->health.last_error);
+		break;
+	case VERDICT_TOOL_ERRORS:
+		(void)snprintf(
+		    cause, size,
+		    "at least %d calls in a row returned a tool error or failed, last: %.200s",
+		    STREAK_FAILURES, stats->health.last_error);
+		break;
+	case VERDICT_LIST_FAILS:
+		(void)snprintf(cause, size, "%s", stats->list_error);
+		break;
+	}
+}
+
+static void report_verdict(struct health_tracker *tracker, int64_t now_ms,
+                           struct upstream_stats *stats)
+{
+	const enum verdict verdict =
+	    evidence_judge(&tracker->evidence, now_ms, stats->list_failing_ms > 0);
+
+	stats->failing = verdict != VERDICT_HEALTHY;
+	if (!stats->failing)
+		tracker->failing_since_ms = 0;
+	else if (tracker->failing_since_ms == 0)
+		tracker->failing_since_ms = now_ms;
+	stats->failing_ms = stats->failing ? now_ms - tracker->failing_since_ms : 0;
+	describe_verdict(verdict, stats);
+}
+
 void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
                            struct upstream_stats *stats)
 {
-	const struct call_counts recent = call_window_totals(&tracker->recent, now_ms);
+	const struct call_counts recent = call_window_totals(&tracker->evidence.recent, now_ms);
 	const uint64_t rerouted = call_window_totals(&tracker->rerouted, now_ms).calls;
-	const bool mostly_fails = call_window_mostly_fails(&tracker->recent, now_ms) &&
-	                          failure_sources_are_several(&tracker->recent_sources, now_ms);
 
 	report_lists(tracker, now_ms, stats);
-	if (!mostly_fails)
-		tracker->mostly_failing_since_ms = 0;
-	else if (tracker->mostly_failing_since_ms == 0)
-		tracker->mostly_failing_since_ms = now_ms;
 	if (stats->state != tracker->state || tracker->state_since_ms == 0)
 		tracker->state_since_ms = now_ms;
 	tracker->state = stats->state;
@@ -224,10 +281,7 @@ void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
 	stats->recent_calls = recent.calls;
 	stats->recent_failures = recent.failures;
 	stats->recent_rerouted = rerouted < recent.failures ? rerouted : recent.failures;
+	stats->recent_tool_errors = call_window_totals(&tracker->tool_errors, now_ms).calls;
 	stats->last_call_error_age_ms = now_ms - tracker->calls.last_ms;
-	stats->mostly_failing_ms = mostly_fails ? now_ms - tracker->mostly_failing_since_ms : 0;
-	stats->failing = mostly_fails || stats->list_failing_ms > 0 ||
-	                 (tracker->calls.streak >= UPSTREAM_FAILING_CALLS &&
-	                  now_ms - tracker->calls.last_ms < UPSTREAM_FAILING_MS &&
-	                  failure_sources_are_several(&tracker->streak_sources, now_ms));
+	report_verdict(tracker, now_ms, stats);
 }

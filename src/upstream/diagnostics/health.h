@@ -10,20 +10,29 @@
 
 struct call;
 struct health_tracker;
+struct streak;
 struct upstream;
 struct upstream_stats;
 
-/* Create the state for upstream.health, to be freed with free(). */
+/* Create the state for upstream.health, to be freed with health_tracker_free(). */
 struct health_tracker *health_tracker_new(void);
+void health_tracker_free(struct health_tracker *tracker);
+
+/* Return the record of the latest calls that the nodes exchange. It is borrowed. */
+struct streak *upstream_streak(const struct upstream *up);
 
 /* Count a call that has an opaque result. */
 void upstream_count_result(struct upstream *up, const struct call *call, const json_t *result);
 /* Count a call that has a JSON-RPC error, in which secrets are already redacted. */
 void upstream_count_error(struct upstream *up, const struct call *call, const json_t *error);
-/* Count a call that failed for the given reason. It counts toward the recent error
- * rate only if upstream_at_fault is true. */
-void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason,
-                            bool upstream_at_fault);
+/* Count a call that the upstream has failed for the given reason, and that no node tries again. */
+void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason);
+/* Count a failed attempt that another node may repeat. It counts toward the recent error rate only
+ * if upstream_at_fault is true, and one of the next two functions must then follow. */
+void upstream_count_failed_attempt(struct upstream *up, const struct call *call, const char *reason,
+                                   bool upstream_at_fault);
+/* Record that the client gets the failure of the attempt that has just been counted. */
+void upstream_count_last_attempt(struct upstream *up, const struct call *call);
 /* Record that a call that has just been counted in the recent error rate was passed to another
  * node, which counts it again. */
 void upstream_count_reroute(struct upstream *up);

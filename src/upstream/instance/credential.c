@@ -78,7 +78,7 @@ static void on_done(struct user_credential_request *request, const char *credent
 		char text[UPSTREAM_REASON_MAX];
 
 		error_format(error, ERROR_FOR_OPERATOR, text, sizeof text);
-		upstream_count_failure(up, call, text, true);
+		upstream_count_failure(up, call, text);
 	}
 	if (st == ST_NOT_FOUND)
 		call->lacks_credential = true;

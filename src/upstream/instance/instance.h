@@ -17,6 +17,9 @@ struct upstream;
  * stopped, because the start failed or is not allowed yet, as during backoff. Does nothing unless
  * the instance is stopped. */
 bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX]);
+/* Return whether the instance is stopped through the upstream's fault: it is waiting to restart
+ * after a crash, or the upstream cannot start even without a client. */
+bool instance_is_down(const struct instance *inst);
 /* Stop the instance's process or HTTP session, if any. It must have no calls, and can be started
  * again. */
 void instance_stop(struct instance *inst);

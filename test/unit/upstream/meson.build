@@ -2,7 +2,7 @@ foreach name, directory : {'client_files': 'config', 'container': 'process', 'cr
   'package_command': 'package', 'process_pool': 'process', 'remote_session': 'instance', 'sandbox_advice': 'diagnostics',
   'list_expiry': 'instance', 'secret_mask': 'config', 'secret_text': 'config',
   'unversioned': 'config', 'upstream': '.', 'pins': '.', 'pin_review': '.', 'entries': '.',
-  'schedule': 'instance', 'publications': '.'}
+  'verdict': 'diagnostics', 'schedule': 'instance', 'publications': '.'}
   exe = executable('test_' + name, directory / 'test_' + name + '.c',
     dependencies: [upstream_dep, cmocka_dep], include_directories: [src_inc, test_inc])
   test(name, exe, suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

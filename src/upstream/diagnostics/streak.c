@@ -1,0 +1,236 @@
+#include "upstream/diagnostics/streak.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "lib/base/alloc.h"
+#include "lib/base/principal.h"
+
+enum {
+	CALLS_KEPT = STREAK_FAILURES + 1, /* the extra one is for a second user */
+	RECORDS_MAX = 32,                 /* for the largest cluster, and its earlier processes */
+};
+
+#define NEVER      INT64_MIN
+#define AGE_MAX_US ((uint64_t)1 << 60)
+
+struct ended_call {
+	int64_t at_us;
+	uint32_t user; /* a hash of the principal, or 0 if it is not one user */
+};
+
+/* Calls with the same outcome, latest first. */
+struct call_list {
+	size_t n;
+	struct ended_call calls[CALLS_KEPT];
+};
+
+/* The latest calls of one node process. */
+struct record {
+	uint64_t process;
+	int64_t updated_us;
+	struct call_list lists[STREAK_OUTCOMES];
+};
+
+struct streak {
+	struct record *records; /* the first is this node's */
+	size_t n_records;
+	enum streak_flag flag;
+	int64_t failed_us; /* this node's latest failure in the streak that raised the flag */
+};
+
+/* Some calls of all nodes. */
+struct tally {
+	size_t n;
+	uint32_t user;      /* of any one of them */
+	bool several_users; /* they are not all that user's */
+	int64_t own_us;     /* this node's latest, or NEVER */
+};
+
+struct streak *streak_new(void)
+{
+	struct streak *streak = xcalloc(1, sizeof *streak);
+
+	streak->records = xcalloc(1, sizeof *streak->records);
+	streak->records[0].updated_us = NEVER;
+	streak->n_records = 1;
+	return streak;
+}
+
+void streak_free(struct streak *streak)
+{
+	free(streak->records);
+	free(streak);
+}
+
+/* --- Judging --------------------------------------------------------------------------------- */
+
+static struct ended_call find_last_success(const struct streak *streak)
+{
+	struct ended_call last = {.at_us = NEVER};
+
+	for (size_t i = 0; i < streak->n_records; i++) {
+		const struct call_list *list = &streak->records[i].lists[STREAK_SUCCESS];
+
+		if (list->n > 0 && list->calls[0].at_us > last.at_us)
+			last = list->calls[0];
+	}
+	return last;
+}
+
+static struct tally count_after(const struct streak *streak, enum streak_outcome outcome,
+                                int64_t after_us)
+{
+	struct tally tally = {.own_us = NEVER};
+
+	for (size_t i = 0; i < streak->n_records; i++) {
+		const struct call_list *list = &streak->records[i].lists[outcome];
+
+		for (size_t j = 0; j < list->n && list->calls[j].at_us > after_us; j++) {
+			if (tally.n++ == 0)
+				tally.user = list->calls[j].user;
+			if (list->calls[j].user == 0 || list->calls[j].user != tally.user)
+				tally.several_users = true;
+			if (i == 0 && j == 0)
+				tally.own_us = list->calls[j].at_us;
+		}
+	}
+	return tally;
+}
+
+static void raise_flag_if_due(struct streak *streak, int64_t now_ms)
+{
+	const struct ended_call success = find_last_success(streak);
+	const struct tally failures = count_after(streak, STREAK_FAILURE, success.at_us);
+	struct tally tool_errors = count_after(streak, STREAK_TOOL_ERROR, success.at_us);
+	const bool others_succeed =
+	    !failures.several_users && !tool_errors.several_users && failures.user != success.user;
+	const int64_t wait_ms = others_succeed ? STREAK_ONE_USER_MS : STREAK_SETTLE_MS;
+
+	if (!tool_errors.several_users)
+		tool_errors = (struct tally){.own_us = NEVER};
+	if (failures.n + tool_errors.n < STREAK_FAILURES)
+		return;
+	if (failures.own_us == NEVER && tool_errors.own_us == NEVER)
+		return;
+	if (success.at_us > (now_ms - wait_ms) * 1000)
+		return;
+	streak->flag = tool_errors.n == 0 ? STREAK_OF_FAILURES : STREAK_WITH_TOOL_ERRORS;
+	streak->failed_us = MAX(failures.own_us, tool_errors.own_us);
+}
+
+enum streak_flag streak_judge(struct streak *streak, int64_t now_ms)
+{
+	raise_flag_if_due(streak, now_ms);
+	if (streak->failed_us <= (now_ms - STREAK_EXPIRY_MS) * 1000 ||
+	    count_after(streak, STREAK_SUCCESS, streak->failed_us).n >= STREAK_SUCCESSES)
+		streak->flag = STREAK_CLEAR;
+	return streak->flag;
+}
+
+/* --- This node's calls ----------------------------------------------------------------------- */
+
+/* Return whether the oldest call of a full list is all that shows a second user. */
+static bool must_keep_oldest(const struct call_list *list, uint32_t user)
+{
+	for (size_t i = 0; i < CALLS_KEPT - 1; i++) {
+		if (list->calls[i].user != user)
+			return false;
+	}
+	return list->calls[CALLS_KEPT - 1].user != user;
+}
+
+void streak_add(struct streak *streak, int64_t now_ms, enum streak_outcome outcome,
+                const char *principal)
+{
+	struct record *own = &streak->records[0];
+	struct call_list *list = &own->lists[outcome];
+	const uint32_t user =
+	    principal_group(principal) == 0 ? 0 : MAX(principal_name_hash(principal), 1);
+	const bool follows_success = list->n > 0 && list->calls[0].at_us == own->updated_us;
+	size_t moved = MIN(list->n, CALLS_KEPT - 1);
+
+	/* A streak counts even if it ends before it is next judged. */
+	if (outcome == STREAK_SUCCESS && !follows_success)
+		raise_flag_if_due(streak, now_ms);
+	if (list->n == CALLS_KEPT && must_keep_oldest(list, user))
+		moved--;
+	memmove(&list->calls[1], &list->calls[0], moved * sizeof list->calls[0]);
+	list->n = MIN(list->n + 1, CALLS_KEPT);
+	/* Calls within one millisecond keep their order. */
+	own->updated_us = MAX(now_ms * 1000, own->updated_us + 1);
+	list->calls[0] = (struct ended_call){own->updated_us, user};
+}
+
+bool streak_has_news(const struct streak *streak, int64_t now_ms, int64_t span_ms)
+{
+	return streak->records[0].updated_us > (now_ms - span_ms) * 1000;
+}
+
+/* --- Other nodes ----------------------------------------------------------------------------- */
+
+void streak_encode(const struct streak *streak, int64_t now_ms, struct buf *b)
+{
+	const struct record *own = &streak->records[0];
+	const int64_t now_us = MAX(now_ms * 1000, own->updated_us);
+
+	for (enum streak_outcome outcome = 0; outcome < STREAK_OUTCOMES; outcome++) {
+		const struct call_list *list = &own->lists[outcome];
+
+		buf_u8(b, (uint8_t)list->n);
+		for (size_t i = 0; i < list->n; i++) {
+			buf_u64(b, (uint64_t)(now_us - list->calls[i].at_us));
+			buf_u32(b, list->calls[i].user);
+		}
+	}
+}
+
+static bool decode_list(struct cursor *c, int64_t now_us, struct call_list *ret)
+{
+	uint8_t n;
+
+	if (cursor_u8(c, &n) != ST_OK || n > CALLS_KEPT)
+		return false;
+	for (ret->n = 0; ret->n < n; ret->n++) {
+		struct ended_call *call = &ret->calls[ret->n];
+		uint64_t age_us;
+
+		if (cursor_u64(c, &age_us) != ST_OK || cursor_u32(c, &call->user) != ST_OK ||
+		    age_us > AGE_MAX_US)
+			return false;
+		call->at_us = now_us - (int64_t)age_us;
+	}
+	return true;
+}
+
+/* Return the record of a process. If it has none, add one or reuse the oldest. */
+static struct record *place_record(struct streak *streak, uint64_t process)
+{
+	size_t oldest = 1;
+
+	for (size_t i = 1; i < streak->n_records; i++) {
+		if (streak->records[i].process == process)
+			return &streak->records[i];
+		if (streak->records[i].updated_us < streak->records[oldest].updated_us)
+			oldest = i;
+	}
+	if (streak->n_records == RECORDS_MAX)
+		return &streak->records[oldest];
+	streak->records =
+	    xreallocarray(streak->records, streak->n_records + 1, sizeof *streak->records);
+	return &streak->records[streak->n_records++];
+}
+
+bool streak_merge(struct streak *streak, int64_t now_ms, uint64_t process, struct cursor *c)
+{
+	struct record record = {.process = process, .updated_us = now_ms * 1000};
+
+	for (enum streak_outcome outcome = 0; outcome < STREAK_OUTCOMES; outcome++) {
+		if (!decode_list(c, record.updated_us, &record.lists[outcome]))
+			return false;
+	}
+	if (streak != NULL)
+		*place_record(streak, process) = record;
+	return true;
+}
