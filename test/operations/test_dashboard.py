@@ -3,6 +3,7 @@
 PICTURES=DIRECTORY saves the documentation's screenshots there. See `make pictures`."""
 
 import base64
+import contextlib
 import json
 import os
 import pathlib
@@ -13,6 +14,7 @@ import pytest
 import balancers
 import team
 from browser import PHONE, Browser
+from failing_team import PRIVATE, failing_team
 from gateway import BridgedGateway, python
 from lab import TOP, Lab, wait_until
 from mcp_client import SESSION, ClientState, header_lines
@@ -271,7 +273,7 @@ def test_service():
             Object.assign(view, {lastEventAt: performance.now(), healthOnly: false,
                                  health: {reason: "upstreams_invalid", ready: false, message: "", remedy: ""}});
             const summary = summarize();
-            return [summary.headline, summary.lines[1].at(-1).textContent];"""
+            return [summary.headline, summary.lines[2].at(-1).textContent];"""
         )
         assert "upstream file is invalid" in title and link.startswith("RB-011"), (title, link)
         browser.close()
@@ -502,6 +504,7 @@ def sections():
     for path in (
         "replication/cluster/explain.h",
         "replication/cluster/alarm.c",
+        "node/feature/dashboard/service.js",
         "node/feature/dashboard/summary.js",
     ):
         with open(os.path.join(SCRIPTS, path), encoding="utf-8") as file:
@@ -555,3 +558,144 @@ def test_revision(tmp_path):
             browser.await_text(expected, "#revision")
         check(browser, "dark", "light")
         browser.close()
+
+
+def open_as_operator(node):
+    browser = Browser(node)
+    browser.size(**DESKTOP)
+    key = team.create_key(node, "olga")
+    browser.devtools("Network.enable")
+    browser.devtools("Network.setExtraHTTPHeaders", headers={"Authorization": f"Bearer {key}"})
+    browser.open(f"http://{node.lab.fabric.address(node.host)}:{PORT}/")
+    return browser
+
+
+def await_banner(browser, pattern):
+    wait_until(
+        lambda: re.search(pattern, browser.text("#verdict")), 60, f"the banner has {pattern}"
+    )
+
+
+def links(browser, selector):
+    return browser.run(
+        "return [...document.querySelectorAll(arguments[0] + ' a')].map((a) => a.innerText)",
+        selector,
+    )
+
+
+def check_selection_survives(lab, browser):
+    selected = browser.run(
+        "getSelection().selectAllChildren(document.querySelector('#failures .id'));"
+        "return String(getSelection())"
+    )
+    assert selected
+    lab.get_tool_errors(lab.alice, 1)
+    await_banner(browser, "31 of 31 calls")
+    assert browser.run("return String(getSelection())") == selected
+    browser.run("getSelection().removeAllRanges()")
+    wait_until(lambda: browser.text("#failures .id") != selected, 30, "the list is updated again")
+
+
+def test_failing_upstreams():
+    """the banner names each failing upstream, its cause and the runbook, wherever its calls ran"""
+    with failing_team("bridge") as lab, contextlib.closing(
+        open_as_operator(lab.serve().nodes[2])
+    ) as browser:
+        headline(browser, "All 3 nodes are serving")
+        await_banner(browser, r"The leader is \S+\. 3 of 3")
+        assert f"The leader is {browser.run('return name(view.status.leader)')}." in browser.text()
+
+        lab.crash(40)
+        headline(browser, "upstream crashy is unhealthy")
+        await_banner(
+            browser, r"crashy is failing on .*: 80 of 80 calls failed .*exited with status 1"
+        )
+        assert links(browser, "#verdict") == ["RB-011: Running but failing"]
+        assert re.search(r"Healthy upstreams\s+2\sof\s3", browser.text("#service"))
+
+        lab.get_http_errors(12)
+        await_banner(browser, r"web is failing on .*: 12 of 12 calls failed .*HTTP 500")
+
+        lab.get_tool_errors(lab.alice, 15)
+        lab.get_tool_errors(lab.bob, 15)
+        await_banner(browser, r"search is failing on .*: 30 of 30 calls returned a tool error")
+        assert re.search(r"Error rate, 5\smin\s+100%", browser.text("#service"))
+        assert PRIVATE not in browser.run("return JSON.stringify([view.service, view.status])")
+        check_selection_survives(lab, browser)
+
+        browser.await_text("upstream calls failing", "#hour")
+        assert "`" not in browser.text("#hour")
+        assert browser.text("#hour code").startswith("erlmcp-admin logs")
+        check(browser, "dark", "light")
+        save_screenshot(browser, "three-failing")
+        browser.size(**PHONE)
+        wait_until(
+            lambda: browser.run("return document.documentElement.scrollWidth") <= PHONE["width"],
+            30,
+            "the page fits a phone",
+        )
+        assert browser.run("return failures.offsetTop < servers.offsetTop")
+        save_screenshot(browser, "three-failing-phone")
+
+
+def test_many_failed_upstreams():
+    """the banner counts the upstreams that it has no room for"""
+    missing = {f"missing{number}": {"url": "http://127.0.0.1:1/mcp"} for number in range(6)}
+    with failing_team("bridge", **missing) as lab, contextlib.closing(
+        open_as_operator(lab.serve().nodes[0])
+    ) as browser:
+        headline(browser, "6 upstreams are unhealthy")
+        assert browser.text("#verdict").count("Last error: ") == 4
+        assert links(browser, "#verdict") == ["and 2 more", "RB-011: Crash at startup"]
+
+
+RECORD_BANNERS = """
+    window.banners = new Set();
+    new MutationObserver(() => banners.add(verdict.innerText))
+        .observe(verdict, {subtree: true, childList: true, characterData: true});"""
+
+# Returns the classes of the bars that cover a time, in the order of the lanes.
+BARS_AT = """
+    const chart = document.querySelector('.lanes');
+    const from = Math.min(view.events[0].at, view.status.wall_ms - 10e3);
+    const timeline = {from, to: view.status.wall_ms, nodes: view.status.members.map((m) => m.name)};
+    drawHour();
+    const x = new Canvas(timeline, chart.width.baseVal.value).x(arguments[0]);
+    const covers = (bar) => bar.x.baseVal.value <= x && x < bar.x.baseVal.value + bar.width.baseVal.value;
+    return [...chart.querySelectorAll('rect')].filter(covers).map((bar) => bar.getAttribute('class'));"""
+
+
+@pytest.mark.default_timeouts
+@pytest.mark.parametrize("last_to_die", ["leader", "follower"])
+def test_outage(last_to_die):
+    """the last node promises nothing that its numbers rule out, and a killed node's history has a gap"""
+    with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1") as lab:
+        lab.start()
+        leader = lab.leader()
+        first, follower = lab.others(leader)
+        second, last = (leader, follower) if last_to_die == "leader" else (follower, leader)
+        with contextlib.closing(Browser(last)) as browser:
+            browser.size(**DESKTOP)
+            browser.open(URL)
+            headline(browser, "All 3 nodes are serving")
+            first.kill9()
+            headline(browser, "Degraded: serving without")
+            browser.run(RECORD_BANNERS)
+            second.kill9()
+            await_banner(browser, "The whole gateway refuses calls")
+            await_banner(browser, "This node has no confirmed leader")
+            for banner in browser.run("return [...banners]"):
+                if "1 of 3 voters reachable" in banner:
+                    assert not re.search("Service continues|elects|: serving|The leader is", banner)
+            assert links(browser, "#verdict")[:2] == ["RB-008", "RB-010"]
+            save_screenshot(browser, "outage")
+
+            last.kill9()
+            killed_ms = browser.run("return Date.now()")
+            headline(browser, "Cannot connect to the node")
+            down_ms = (killed_ms + browser.run("return Date.now()")) / 2
+            lab.start()
+            headline(browser, "All 3 nodes are serving")
+            assert browser.run(BARS_AT, down_ms) == ["unknown"] * 3
+            browser.await_text("unknown (this node has no record)", "#hour")
+            save_screenshot(browser, "restarted")

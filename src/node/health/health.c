@@ -328,10 +328,11 @@ static json_t *encode_peers(const struct cluster_status *cluster)
 
 		if (member->self || !member->member)
 			continue;
-		peer = json_pack("{s:o, s:b, s:b, s:o}", "name", json_text(member->name),
+		peer = json_pack("{s:o, s:b, s:b, s:o, s:b}", "name", json_text(member->name),
 		                 "reachable", member->reachable, "hears_this_node",
 		                 member->reachable && member->sees_local_node, "last_contact_ms",
-		                 age_us < 0 ? json_null() : json_integer(age_us / 1000));
+		                 age_us < 0 ? json_null() : json_integer(age_us / 1000), "dead",
+		                 member->dead);
 		(void)json_array_append_new(peers, peer);
 	}
 	return peers;

@@ -171,7 +171,11 @@ TEST(only_a_node_without_quorum_lists_its_peers)
 	     .reachable = true,
 	     .sees_local_node = true,
 	     .since_contact_us = 7000},
-	    {.name = "c", .member = true, .sees_local_node = true, .since_contact_us = -1},
+	    {.name = "c",
+	     .member = true,
+	     .sees_local_node = true,
+	     .since_contact_us = -1,
+	     .dead = true},
 	    {.name = "stranger", .reachable = true},
 	};
 	struct health_inputs v = serving_view();
@@ -184,11 +188,12 @@ TEST(only_a_node_without_quorum_lists_its_peers)
 	v.http_stalled = false;
 	cluster.state = CLUSTER_FENCED;
 	v.may_serve = false;
-	assert_report_has(&v,
-	                  "\"peers\":[{\"name\":\"b\",\"reachable\":true,\"hears_this_node\":true,"
-	                  "\"last_contact_ms\":7},{\"name\":\"c\",\"reachable\":false,"
-	                  "\"hears_this_node\":false,\"last_contact_ms\":null}]",
-	                  true);
+	assert_report_has(
+	    &v,
+	    "\"peers\":[{\"name\":\"b\",\"reachable\":true,\"hears_this_node\":true,"
+	    "\"last_contact_ms\":7,\"dead\":false},{\"name\":\"c\",\"reachable\":false,"
+	    "\"hears_this_node\":false,\"last_contact_ms\":null,\"dead\":true}]",
+	    true);
 	v.draining = true;
 	assert_report_has(&v, "\"peers\"", false);
 	v.draining = false;

@@ -20,20 +20,43 @@ const STATES = {
 };
 
 /* Explanations for the legend. */
-const MEANINGS = { degraded: " (serving with reduced redundancy)", fenced: " (rejecting requests)", syncing: " (catching up)" };
+const MEANINGS = { degraded: " (serving with reduced redundancy)", fenced: " (rejecting requests)", syncing: " (catching up)",
+	unknown: " (this node has no record)" };
 
 const PAUSE_MS = 500; /* shorter pauses are not drawn */
 const LANE = { top: 28, height: 24, gap: 14, strip: 4 };
 
 /* --- State intervals ---------------------------------------------------------------------- */
 
+/* The events that begin or end a run of the witness, and its state after each. */
+const RUN_EVENTS = { start: "forming", stop: "down", fatal: "down", crash: "down", lost: "unknown" };
+
+/* Events that show the process running. Others, such as alarms, can precede the next start. */
+const SIGNS_OF_LIFE = ["start", "state", "seen", "member", "leader", "vote", "clock", "paused", "writes"];
+
+/* A process that is killed records nothing. It ended at some time after its last sign of life, so add
+ * the event "lost" there. */
+function withLostRuns(events) {
+	const lastOfRun = new Set();
+	let last = null;
+	let hasEnded = false;
+	for (const e of events) {
+		if ((e.event === "start" || (e.event === "stop" && e.why === "startup failed")) && !hasEnded)
+			lastOfRun.add(last);
+		if (RUN_EVENTS[e.event])
+			hasEnded = e.event !== "start";
+		if (SIGNS_OF_LIFE.includes(e.event))
+			last = e;
+	}
+	const lost = ({ at, node }) => ({ event: "lost", at, node, why: "The process ended at some time in this interval." });
+	return events.flatMap((e) => (lastOfRun.has(e) ? [e, lost(e)] : [e]));
+}
+
 /* Return a node's states according to its own events. */
 function ownStates(reported) {
 	const spans = [{ state: reported[0].event === "state" ? reported[0].from : "unknown", from: -Infinity, why: "before" }];
-	for (const e of reported) {
-		const state = { state: e.to, start: "forming" }[e.event] || "down";
-		spans.push({ state, from: e.at, why: e.why });
-	}
+	for (const e of reported)
+		spans.push({ state: RUN_EVENTS[e.event] || e.to, from: e.at, why: e.why });
 	return spans;
 }
 
@@ -43,7 +66,7 @@ function seenStates(timeline, node) {
 	let last = "unknown";
 	for (const e of timeline.events) {
 		let state = null;
-		if (e.event === "start" || e.event === "stop")
+		if (RUN_EVENTS[e.event])
 			state = last = "unknown";
 		else if (e.peer === node && e.event === "seen")
 			state = last = e.to;
@@ -62,27 +85,27 @@ function closed(spans, timeline) {
 		.filter((one) => one.to > one.from);
 }
 
-/* Insert pauses into the spans. A pause is recorded only when it ends. */
-function withPauses(reported, spans) {
+/* Give the spans this state while the witness was paused. A pause is recorded only when it ends. */
+function withPauses(reported, spans, state) {
 	const pauses = reported.filter((e) => e.event === "paused" && !e.busy && e.span_us >= PAUSE_MS * 1000);
 	return pauses.reduce((all, { at, span_us }) => all.flatMap((one) => {
 		const from = Math.max(one.from, at - span_us / 1000);
 		const to = Math.min(one.to, at);
-		return from >= to ? [one] : [{ ...one, to: from }, { state: "paused", from, to, why: "" }, { ...one, from: to }];
+		return from >= to ? [one] : [{ ...one, to: from }, { state, from, to, why: "" }, { ...one, from: to }];
 	}), spans).filter((one) => one.to > one.from);
 }
 
 function statesOf(timeline, node) {
 	const own = timeline.events.filter((e) => e.node === node);
-	const reported = own.filter((e) => ["state", "start", "stop", "fatal"].includes(e.event));
-	return reported.length ? withPauses(own, closed(ownStates(reported), timeline))
-		: closed(seenStates(timeline, node), timeline);
+	const reported = own.filter((e) => e.event === "state" || RUN_EVENTS[e.event]);
+	const spans = reported.length ? ownStates(reported) : seenStates(timeline, node);
+	return withPauses(timeline.events, closed(spans, timeline), node === timeline.witness ? "paused" : "unknown");
 }
 
 function leaderSpans(timeline, node) {
 	const spans = [];
 	for (const e of timeline.events) {
-		if (["leader", "start", "stop"].includes(e.event))
+		if (e.event === "leader" || RUN_EVENTS[e.event])
 			spans.push({ leads: e.event === "leader" && e.peer === node, from: e.at, term: e.term });
 	}
 	return closed(spans, timeline).filter((one) => one.leads);

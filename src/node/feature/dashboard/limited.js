@@ -21,7 +21,8 @@ function limitedSummary({ health }) {
 		tone: health.ready || TRANSIENT_REASONS.includes(health.reason) ? "warn" : "bad",
 		headline: health.ready ? "Serving again" : troubleHeadline(health, null),
 		lines: health.ready ? ["Reload this page if the details do not appear."]
-			: [[element("b", {}, "Why: "), ...prose(`${health.message}.`)], [element("b", {}, "What to do: "), ...prose(health.remedy)]],
+			: [describeOutage(health), [element("b", {}, "Why: "), ...prose(`${health.message}.`)],
+				[element("b", {}, "What to do: "), ...prose(health.remedy)]],
 	};
 }
 

@@ -46,6 +46,18 @@ function name(of) {
 	return view.names.get(of) || of;
 }
 
+/* Like fill(), but leave the section as it is, and mark it so, while text in it is selected. */
+function fillUnlessSelected(id, ...children) {
+	const part = document.getElementById(id);
+	const selection = getSelection();
+	if (!selection.isCollapsed && part.contains(selection.anchorNode))
+		part.classList.add("held");
+	else {
+		part.classList.remove("held");
+		fill(id, ...children);
+	}
+}
+
 /* Build a table. Each column is [heading, cell class]. The first cell of each row is its header. A row of
  * the form { note } spans all columns and belongs to the row above it. */
 function table(caption, columns, rows) {
@@ -160,8 +172,12 @@ function drawConnectivity() {
 function withCurrentState(status, events) {
 	const line = { at: events.length ? events[0].at : status.wall_ms, node: status.node };
 	const hasEvent = (m) => events.some((e) => (e.event === "seen" && e.peer === m.name) || (m.self && e.event === "state"));
-	const states = status.members.filter((m) => m.state && !hasEvent(m))
-		.map((m) => ({ ...line, event: "seen", peer: m.name, to: m.state }));
+	const wasReachable = (m) => {
+		const change = events.find((e) => e.event === "member" && e.peer === m.name);
+		return change ? !change.up : isReachable(m);
+	};
+	const states = status.members.filter((m) => m.state && !hasEvent(m)).flatMap((m) => [
+		{ ...line, event: "seen", peer: m.name, to: m.state }, { ...line, event: "member", peer: m.name, up: wasReachable(m) }]);
 	const leads = events.some((e) => e.event === "leader") ? []
 		: [{ ...line, event: "leader", peer: status.leader, term: status.raft.term }];
 	return [...states, ...leads, ...events];
@@ -172,14 +188,14 @@ function drawHour() {
 	const to = status.wall_ms;
 	const from = Math.max(to - HOUR, Math.min(events.length ? events[0].at : to, to - 10e3));
 	const nodes = status.members.map((m) => m.name);
-	const timeline = { from, to, nodes, witness: status.node, events: withCurrentState(status, events) };
+	const timeline = { from, to, nodes, witness: status.node, events: withCurrentState(status, withLostRuns(events)) };
 	const chart = drawLanes(timeline, Math.max(300, document.getElementById("hour").clientWidth - 34));
 	const important = events.filter((e) => e.at >= from && isImportant(e)).slice(-EVENTS_SHOWN).reverse();
 	fill("hour", element("h2", {}, to - from === HOUR ? "The last hour" : `The last ${span(to - from)}`,
 		element("small", {}, `as seen by ${name(status.node)}, UTC`)),
 	chart, drawLegend(chart),
 	important.length > 0 && element("ul", { class: "alarms events" }, important.map((e) =>
-		element("li", {}, element("small", {}, `${clock(e.at, 12)} `), describeEvent(e, names)))));
+		element("li", {}, element("small", {}, `${clock(e.at, 12)} `), prose(describeEvent(e, names))))));
 }
 
 /* --- Load --------------------------------------------------------------------------------- */

@@ -1,9 +1,9 @@
 "use strict";
 /* The MCP service on the status page: its endpoint, the upstreams of every node, and recently failed calls.
- * Upstreams and clients control much of this text, which is only ever inserted as text. */
+ * Each node decides whether an upstream is failing there (upstream/diagnostics/verdict.h); this page only
+ * shows that. Upstreams and clients control much of this text, which is only ever inserted as text. */
 
 const STALE_MS = 7000; /* nodes are queried every 2 s, with a timeout of 3 s */
-const HIGH_ERROR_RATE = { ratio: 0.1, calls: 20 }; /* as in the ErlmcpCallErrors alert */
 const RECENT_WINDOW = "5\u00a0min"; /* of recent_calls and recent_failures */
 const FAILURES = { shown: 5, most: 40, windowMs: 3600e3 };
 const OUTCOMES = {
@@ -37,7 +37,7 @@ function countCalls(upstreams) {
 	const rerouted = sum(upstreams.map((u) => u.recent_rerouted || 0));
 	const calls = sum(upstreams.map((u) => u.recent_calls || 0)) - rerouted;
 	const failures = sum(upstreams.map((u) => u.recent_failures || 0)) - rerouted;
-	return { calls, failures, high: calls >= HIGH_ERROR_RATE.calls && failures > calls * HIGH_ERROR_RATE.ratio };
+	return { calls, failures, toolErrors: sum(upstreams.map((u) => u.recent_tool_errors || 0)) };
 }
 
 /* The state of an upstream on one node, as in `erlmcp-admin upstreams`. */
@@ -58,25 +58,49 @@ function upstreamRows() {
 		const current = cells.filter((cell) => cell.data === "current" && cell.upstream);
 		const counts = countCalls(current.map((cell) => cell.upstream));
 		const down = current.filter((cell) => isDown(cell.upstream));
-		return { name: printable(key), cells, current, down, ...counts, trouble: down.length > 0 || counts.high };
+		return { name: printable(key), cells, current, down, ...counts, trouble: down.length > 0 };
 	});
 	return rows.sort((a, b) => b.trouble - a.trouble);
 }
 
-function percent({ calls, failures }) {
-	const value = (100 * failures) / calls;
+function errorRate({ calls, failures, toolErrors }) {
+	const value = (100 * (failures + toolErrors)) / calls;
 	if (calls === 0)
 		return "–";
 	return value > 0 && value < 0.1 ? "<0.1%" : `${value > 0 && value < 10 ? value.toFixed(1) : Math.floor(value)}%`;
 }
 
-/* "github has failed on node2", "search: 35% of calls failed in the last 5 min" */
+/* "80 of 80 calls failed", "3 of 30 calls failed and 27 returned a tool error", or "" if neither happened */
+function describeCounts({ calls, failures, toolErrors }) {
+	const parts = [[failures, "failed"], [toolErrors, "returned a tool error"]].filter(([n]) => n > 0);
+	return list(parts.map(([n, what], i) => `${n.toLocaleString("en")} ${i === 0 ? `of ${plural(calls, "call")} ` : ""}${what}`));
+}
+
+/* The error behind the state of an upstream on one node, if any. */
+function lastError(u) {
+	if (u.state === "failed")
+		return u.why;
+	if (u.failing && u.list_error && u.failing_cause === u.list_error)
+		return u.list_error;
+	return (u.failing || u.recent_failures > 0) && (u.last_call_error || u.list_error);
+}
+
+function upstreamRunbook(row) {
+	const failed = row.down.find((cell) => cell.upstream.state === "failed");
+	if (!failed)
+		return "RB-011, Running but failing";
+	return failed.upstream.why?.startsWith("skipped:") ? "RB-011, Invalid configuration" : "RB-011, Crash at startup";
+}
+
+/* "Upstream search is failing on node2: 8 of 9 calls failed in the last 5 min. Last error: ..." */
 function describeTrouble(row) {
 	const on = (state) => row.down.filter((cell) => upstreamState(cell.upstream) === state).map((cell) => cell.member);
-	const parts = [on("failed").length > 0 && `has failed on ${nodeList(on("failed"))}`,
-		on("failing").length > 0 && `is failing on ${nodeList(on("failing"))}`,
-		row.high && `has an error rate of ${percent(row)}`];
-	return `Upstream ${row.name} ${parts.filter(Boolean).join(", and ")}`;
+	const where = [on("failed").length > 0 && `has failed on ${nodeList(on("failed"))}`,
+		on("failing").length > 0 && `is failing on ${nodeList(on("failing"))}`].filter(Boolean).join(", and ");
+	const counts = describeCounts(row);
+	const error = lastError(row.down[0].upstream);
+	return ["Upstream ", element("b", {}, element("bdi", {}, row.name)), ` ${where}${counts && `: ${counts} in the last ${RECENT_WINDOW}`}. `,
+		error ? ["Last error: ", element("samp", {}, bindUnits(printable(error)))] : null];
 }
 
 /* --- Endpoint and totals ------------------------------------------------------------------ */
@@ -119,7 +143,7 @@ function drawService() {
 	element("dl", { class: "stats" },
 		item("Healthy upstreams", `${healthy}\u00a0of\u00a0${known.length}`, healthy < known.length && "bad"),
 		item(`Calls, ${RECENT_WINDOW}`, counts.calls.toLocaleString("en")),
-		item(`Error rate, ${RECENT_WINDOW}`, percent(counts), counts.high && "bad"),
+		item(`Error rate, ${RECENT_WINDOW}`, errorRate(counts), healthy < known.length && "bad"),
 		item("MCP sessions", view.service.sessions.toLocaleString("en"))),
 	element("p", { class: "partial", id: "revision" }, describeRevision(view.service.revision)),
 	missing.length > 0 && element("p", { class: "partial" }, `Upstreams and calls on ${nodeList(missing)} are not counted.`));
@@ -141,9 +165,10 @@ function upstreamCell({ member, data, upstream: u }) {
 		content: [element("span", { class: "state" }, element("span", { "aria-hidden": "true" }, `${mark} `), upstreamState(u)),
 			detail(u.state === "failed" && `for ${span(u.state_ms)}`),
 			detail(counts.failures > 0 && `${counts.failures.toLocaleString("en")} of ${counts.calls.toLocaleString("en")} failed`),
+			detail(counts.toolErrors > 0 && plural(counts.toolErrors, "tool error")),
 			detail(u.recent_rerouted > 0 && `${u.recent_rerouted.toLocaleString("en")} passed to another node`),
 			detail(u.restarts > 0 && plural(u.restarts, "restart"))],
-		tone: isDown(u) ? "bad" : counts.high || u.state === "starting" ? "warn" : u.state === "up" ? "good" : "",
+		tone: isDown(u) ? "bad" : u.state === "starting" ? "warn" : u.state === "up" ? "good" : "",
 	};
 }
 
@@ -156,7 +181,7 @@ function errorKey(text) {
 function upstreamNote(row) {
 	const errors = new Map();
 	for (const { member, upstream: u } of row.current) {
-		const text = u.state === "failed" ? u.why : (u.failing || u.recent_failures > 0) && u.last_call_error;
+		const text = lastError(u);
 		if (!text)
 			continue;
 		const known = errors.get(errorKey(text)) || { text, members: [] };
@@ -165,14 +190,14 @@ function upstreamNote(row) {
 	const lines = [...errors.values()].map(({ text, members }) =>
 		element("p", {}, `Last error on ${nodeList(members)}: `, element("samp", {}, bindUnits(printable(text)))));
 	return lines.length === 0 ? null : { note: element("div", { class: row.trouble ? "errors urgent" : "errors" }, lines,
-		row.trouble && element("p", {}, "Next: ", element("code", {}, `erlmcp-admin logs ${row.name}`), ". ", runbookLink(UPSTREAM_RUNBOOK))) };
+		row.trouble && element("p", {}, "Next: ", element("code", {}, `erlmcp-admin logs ${row.name}`), ". ", runbookLink(upstreamRunbook(row)))) };
 }
 
 function upstreamRow(row) {
 	const versions = [...new Set(row.current.map((cell) => cell.upstream.version).filter(Boolean))];
 	const latencies = row.current.map((cell) => cell.upstream.p99_ms).filter((ms) => ms !== null);
 	return [[row.name, " ", element("small", { class: "wide-only" }, printable(versions.join(", ")))], ...row.cells.map(upstreamCell),
-		row.calls.toLocaleString("en"), { content: percent(row), tone: row.high ? "bad" : "" },
+		row.calls.toLocaleString("en"), { content: errorRate(row), tone: row.trouble ? "bad" : "" },
 		latencies.length === 0 ? "–" : span(Math.max(...latencies))];
 }
 
@@ -185,7 +210,7 @@ function drawUpstreams() {
 	fill("servers", element("h2", {}, "Upstreams"), rows.length === 0
 		? element("p", { class: "muted" }, prose("No upstreams are configured. " + (view.service.revision
 			? "Add them with `erlmcp-admin apply --servers FILE`." : "Define them in the file that `mcp_servers_file` names.")))
-		: table(`State on each node. Counts cover the last ${RECENT_WINDOW}; tool errors do not count as failed`, columns,
+		: table(`State on each node. Counts cover the last ${RECENT_WINDOW}; the error rate includes tool errors`, columns,
 			rows.flatMap((row) => [upstreamRow(row), upstreamNote(row)]).filter(Boolean)));
 }
 
@@ -211,7 +236,7 @@ function drawFailures() {
 	const missing = view.status.members.filter((m) => dataState(m) !== "current");
 	const items = (some) => element("ul", { class: "failures" }, some.map(failureItem));
 	const earlier = calls.slice(FAILURES.shown);
-	fill("failures", element("h2", {}, "Recent failures ", element("small", {}, "last hour, UTC, with request IDs")),
+	fillUnlessSelected("failures", element("h2", {}, "Recent failures ", element("small", {}, "last hour, UTC, with request IDs")),
 		calls.length === 0 ? element("p", { class: "muted" }, missing.length > 0 ? "None known." : "No call has failed.")
 			: items(calls.slice(0, FAILURES.shown)),
 		element("details", { hidden: earlier.length === 0 }, element("summary", {}, `${earlier.length} earlier`), items(earlier)),

@@ -82,13 +82,33 @@ function describeCause(health, status) {
 	return causes.join("; ") || shortenNamesIn(health.message, view.names).replace(/; \d+ reachable, \d+ needed/, "");
 }
 
-/* "2 of 3 voters reachable, quorum is 2. node1 has been degraded for 21 s, since 12:03:22 UTC." */
+function isLosingQuorum(status) {
+	return ["serving", "degraded"].includes(status.state) && status.reachable < status.needed;
+}
+
+function describeLeader(status) {
+	const isConfirmed = ["serving", "degraded", "syncing"].includes(status.state) && status.reachable >= status.needed;
+	return isConfirmed && status.leader ? `The leader is ${name(status.leader)}.` : "This node has no confirmed leader.";
+}
+
+/* "The leader is node2. 2 of 3 voters reachable, quorum is 2; node1 has been degraded for 21 s, since 12:03:22 UTC." */
 function describeQuorum(status) {
 	const voters = status.members.filter((m) => m.voter).length;
-	const quorum = voters > 1 ? `${status.reachable} of ${voters} voters reachable, quorum is ${status.needed}; ` : "";
+	const quorum = voters > 1 ? `${describeLeader(status)} ${status.reachable} of ${voters} voters reachable, quorum is ${status.needed}; ` : "";
 	const since = status.wall_ms - status.state_age_ms;
 	return `${quorum}${name(status.node)} has been ${status.state} for ${span(status.state_age_ms)}, since ${
 		status.state_age_ms > 86400e3 ? `${day(since)} ` : ""}${clock(since)}\u00a0UTC.`;
+}
+
+/* Say who is affected while this node is in a minority. It cannot see behind a partition, but it
+ * knows which processes have exited. */
+function describeOutage(health) {
+	if (health.reason !== "no_majority")
+		return null;
+	const mayRun = (health.peers ?? []).filter((peer) => !peer.dead).length;
+	return [element("b", {}, "Impact: "), health.peers && mayRun < health.needed
+		? "The whole gateway refuses calls, because too few nodes are running to form a quorum."
+		: "This node refuses calls. Unless the other nodes still have a quorum among themselves, the whole gateway refuses calls."];
 }
 
 /* --- Banner ------------------------------------------------------------------------------- */
@@ -106,7 +126,18 @@ function staleSummary() {
 			+ "Other nodes may still be serving. This page reconnects automatically."] };
 }
 
-/* What needs attention apart from this node's own state, most urgent first, as { headline, line }. */
+/* Give the cause for the first few unhealthy upstreams, and the next step. */
+function upstreamLines(rows) {
+	const more = rows.length - CAUSES_SHOWN;
+	const command = `erlmcp-admin logs ${rows.length === 1 ? rows[0].name : "NAME"}`;
+	const runbooks = [...new Set(rows.map(upstreamRunbook))];
+	return [...rows.slice(0, CAUSES_SHOWN).map(describeTrouble),
+		more > 0 && element("a", { href: "#servers" }, `and ${more} more`),
+		[element("b", {}, "What to do: "), "Read the upstream's output with ", element("code", {}, command), ", and follow ",
+			runbookLink(runbooks.length === 1 ? runbooks[0] : "RB-011, Diagnosis"), "."]];
+}
+
+/* What needs attention apart from this node's own state, most urgent first, as { headline, lines }. */
 function findProblems(status) {
 	const peers = status.members.filter((m) => !m.self);
 	const lost = peers.filter((m) => !m.heard);
@@ -116,14 +147,14 @@ function findProblems(status) {
 	const alarms = activeAlarms(status).length;
 	const states = list(notServing.map((m) => `${name(m.name)} is ${stateName(m)}`));
 	return [
-		upstreams.length > 0 && { line: `${upstreams.slice(0, CAUSES_SHOWN).map(describeTrouble).join(". ")}.`,
+		upstreams.length > 0 && { lines: upstreamLines(upstreams),
 			headline: `Serving, but ${upstreams.length === 1 ? `upstream ${upstreams[0].name} is` : `${upstreams.length} upstreams are`} unhealthy` },
 		alarms > 0 && { headline: `Serving, with ${plural(alarms, "alarm")}` },
-		notServing.length > 0 && { headline: `Serving, but ${states}`, line: `${states}.` },
+		notServing.length > 0 && { headline: `Serving, but ${states}`, lines: [`${states}.`] },
 		lost.length > 0 && { headline: `Serving, but ${nodeList(lost)} cannot be reached` },
 		peers.some((m) => m.heard && m.state === "degraded") && { headline: "Serving, but another node is degraded" },
 		silent.length > 0 && { headline: `Serving, but the data from ${nodeList(silent)} is stale`,
-			line: `There is no current data on upstreams and alarms from ${nodeList(silent)}.` },
+			lines: [`There is no current data on upstreams and alarms from ${nodeList(silent)}.`] },
 	].filter(Boolean);
 }
 
@@ -133,7 +164,7 @@ function servingSummary(status) {
 	const count = status.members.length;
 	if (problems.length > 0) {
 		return { tone: "warn", headline: problems[0].headline,
-			lines: [...problems.filter((p) => `Serving, but ${p.line}` !== `${problems[0].headline}.`).map((p) => p.line),
+			lines: [...problems.flatMap((p) => p.lines ?? []).filter((line) => `Serving, but ${line}` !== `${problems[0].headline}.`),
 				element("small", {}, describeQuorum(status))] };
 	}
 	if (status.members.some((m) => dataState(m) === "loading"))
@@ -145,6 +176,8 @@ function servingSummary(status) {
 function troubleHeadline(health, status) {
 	const lost = status ? status.members.filter((m) => m.member && !isReachable(m)) : [];
 	const state = status && status.state === "degraded" ? "Degraded: serving" : "Serving";
+	if (health.ready && status && isLosingQuorum(status))
+		return "Losing quorum: too few nodes are reachable";
 	if (health.reason === "member_lost")
 		return lost.length > 0 ? `${state} without ${nodeList(lost)}` : `${state} with reduced redundancy`;
 	return (HEADLINES[health.reason] || health.reason.replaceAll("_", " ")).replace(/^Serving/, state);
@@ -160,12 +193,13 @@ function summarize() {
 	if (["ok", "alarm"].includes(health.reason))
 		return status ? servingSummary(status) : { tone: "warn", headline: "This node is not reporting its status", lines: [] };
 	const runbook = health.reason === "upstreams_invalid" ? "RB-011, Invalid configuration" : view.runbook;
+	const keepsServing = health.ready && !(status && isLosingQuorum(status));
 	return {
-		tone: health.ready || TRANSIENT_REASONS.includes(health.reason) ? "warn" : "bad",
+		tone: keepsServing || TRANSIENT_REASONS.includes(health.reason) ? "warn" : "bad",
 		headline: troubleHeadline(health, status),
-		lines: [[element("b", {}, "Why: "), ...prose(`${describeCause(health, status)}.`)],
+		lines: [describeOutage(health), [element("b", {}, "Why: "), ...prose(`${describeCause(health, status)}.`)],
 			[element("b", {}, "What to do: "), ...prose(`${health.remedy} `), status && runbookLink(runbook)],
-			...(status ? findProblems(status).map((p) => p.line) : []),
+			...(status ? findProblems(status).flatMap((p) => p.lines ?? []) : []),
 			status ? element("small", {}, describeQuorum(status)) : view.status && `The data below is from ${clock(view.status.wall_ms)}\u00a0UTC.`],
 	};
 }
@@ -179,8 +213,6 @@ function drawSummary() {
 }
 
 /* --- Alarms ------------------------------------------------------------------------------- */
-
-const UPSTREAM_RUNBOOK = "RB-011, Diagnosis";
 
 /* Identify the problem that an alarm reports, as alarm_matches() in node/cli/status.c does. */
 function alarmKey({ word, text }) {

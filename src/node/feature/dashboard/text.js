@@ -47,9 +47,14 @@ function printable(text) {
 	return String(text).replace(/\s+/g, " ").replace(/[\p{Cc}\p{Cf}]/gu, "\ufffd");
 }
 
-/* Render text between backticks as code. */
+/* Turn the numbers of runbooks into links. */
+function linkRunbooks(text) {
+	return text.split(/\b(RB-0\d\d)\b/).map((part, i) => (i % 2 ? element("a", { href: `page/runbook.html?${part}` }, part) : part));
+}
+
+/* Render text between backticks as code, and link to the runbooks that it names. */
 function prose(text) {
-	return text.split("`").map((part, i) => (i % 2 ? element("code", {}, part) : bindUnits(part)));
+	return text.split("`").flatMap((part, i) => (i % 2 ? element("code", {}, part) : linkRunbooks(bindUnits(part))));
 }
 
 /* "340 ms", "12 s", "5 min", "3.5 h", "4 d" */
