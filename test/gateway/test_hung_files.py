@@ -1,4 +1,4 @@
-"""Files and programs that hang. See doc/reference/hanging-files.md."""
+"""Files and programs that hang. See doc/concepts/limitations.md."""
 
 import contextlib
 import ctypes

@@ -1,4 +1,17 @@
-/* Do not extend this file; see "Frozen mechanisms" in CONTRIBUTING.md. */
+/* Do not extend this file; see "Frozen mechanisms" in CONTRIBUTING.md.
+ *
+ * When a file begins to hang, other requests pause once, for up to 0.3 seconds. A file that
+ * takes longer to read counts as hanging until the read has finished, and a retry within five
+ * seconds gets the result.
+ *
+ * A node waits for at most 128 operations, of which 32 can be in one directory. Beyond that,
+ * other reads fail too. While 16 credential files hang, those of later entries are not checked
+ * for changes.
+ *
+ * A node that starts or stops waits for a hanging file for about ten seconds.
+ *
+ * OpenSSL searches SSL_CERT_DIR on the thread that serves requests. The node leaves it out once
+ * it notices a hang, but a handshake can get there first. */
 #include "lib/os/path_io.h"
 
 #include <dirent.h>

@@ -1,3 +1,10 @@
+/* A start that a hanging path prevents fails at once, and is retried like any other.
+ *
+ * A process that starts in the first second of a hang can wait until its start times out.
+ *
+ * A path that is excluded by its name stops only a process that is granted the same path. If it
+ * has been replaced with a symbolic link since a sandbox last started, its target is not
+ * protected. */
 #include "upstream/process/hung_paths.h"
 
 #include <errno.h>
