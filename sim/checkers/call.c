@@ -441,8 +441,8 @@ static int placement_delay_us(const struct tool_call *t)
 }
 
 /* Return true if a node that the call waits for may lag because of packet loss. Each lost packet
- * delays its link by at least 200 ms (doc/operations/slow-links.md), so only check_call_deadline()
- * limits that wait. A stateful instance may run on any node. */
+ * delays its link by at least 200 ms (doc/concepts/high-availability.md), so only
+ * check_call_deadline() limits that wait. A stateful instance may run on any node. */
 static bool is_delayed_by_loss(const struct tool_call *t, const struct node *node, int64_t since_us)
 {
 	const struct world *w = t->caller->world;

@@ -1,4 +1,4 @@
-"""Members that are far apart: service, failover, administration and advice (doc/operations/slow-links.md)."""
+"""Members that are far apart: service, failover, administration and advice (doc/concepts/high-availability.md)."""
 
 import concurrent.futures
 import contextlib
