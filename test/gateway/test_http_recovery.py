@@ -1,4 +1,4 @@
-"""HTTP upstreams that lose sessions, compress, set cookies or fail lists. See doc/reference/instances.md."""
+"""HTTP upstreams that lose sessions, compress, set cookies or fail lists. See doc/concepts/isolation.md."""
 
 import contextlib
 import gzip

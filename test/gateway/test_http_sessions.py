@@ -1,4 +1,4 @@
-"""Sessions with HTTP upstreams survive failover. See doc/reference/instances.md."""
+"""Sessions with HTTP upstreams survive failover. See doc/concepts/isolation.md."""
 
 import collections
 import concurrent.futures

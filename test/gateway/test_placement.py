@@ -1,4 +1,4 @@
-"""Where upstream instances are placed, and relaying to them. See doc/reference/instances.md."""
+"""Where upstream instances are placed, and relaying to them. See doc/concepts/isolation.md."""
 
 import os
 import pathlib

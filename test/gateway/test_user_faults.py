@@ -1,4 +1,4 @@
-"""What one user does to an upstream does not affect the others. See doc/reference/instances.md."""
+"""What one user does to an upstream does not affect the others. See doc/concepts/isolation.md."""
 
 import pathlib
 import tempfile

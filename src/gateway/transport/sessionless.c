@@ -3,7 +3,12 @@
  *
  * A call that needs client input is kept in the replicated store. The `requestState` token
  * identifies it, so the client can send its input responses to any node. The token is
- * authenticated: it is rejected if it was modified or is sent with a different request. */
+ * authenticated: it is rejected if it was modified or is sent with a different request.
+ *
+ * While mcp_prefer_sessions is true, erlmcp declines server/discover with HTTP 400 and error
+ * -32601, as an older server would. A client that negotiates then falls back to initialize.
+ * erlmcp serves all other sessionless requests, so a client that is already connected keeps
+ * working. */
 #include "gateway/transport/sessionless.h"
 
 #include <stdio.h>

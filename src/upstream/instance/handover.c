@@ -1,3 +1,12 @@
+/* Some servers send pings on the session's GET stream, and end the session if one goes
+ * unanswered. In a drain or planned restart, a node therefore waits up to about five seconds for
+ * the next ping, and moves an idle session right after it. The new owner opens the stream again
+ * without waiting for a call, for up to 50 such sessions per second. It opens the streams of
+ * other sessions when it has time to spare, at most 10 per second.
+ *
+ * After a crash or partition, nobody listens until the session's next call. That also holds
+ * after a planned restart if the upstream uses per-user values or logins, if it fails just then,
+ * or if the identity provider gives the user more than 100 groups and scopes. */
 #include "upstream/instance/handover.h"
 
 #include <string.h>

@@ -1,6 +1,9 @@
 /* An upstream's input request does not identify the call that caused it, so it is relayed on any
  * call of that client that was sent earlier. One that cannot be attributed to a single client is
- * rejected. Serializing calls instead would let one unanswered prompt block all clients. */
+ * rejected. Serializing calls instead would let one unanswered prompt block all clients.
+ *
+ * When erlmcp attributes an input request of a user instance, it does not count calls that
+ * already wait for input. */
 #include "upstream/instance/isolation.h"
 
 #include <string.h>

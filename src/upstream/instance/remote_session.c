@@ -1,3 +1,14 @@
+/* After an error that could mean a lost session, erlmcp first sends ping. It replaces the
+ * session only if that fails while a new session works. A mutating call that may have run is not
+ * resent.
+ *
+ * A session ID, and the cookies that follow a session, can each have up to 16 KiB. Both are
+ * redacted from errors and log messages. On an instance that users share, responses to calls
+ * cannot add cookies.
+ *
+ * A session is left to expire instead of being deleted if it has no owner when the client's
+ * session times out, or if it needs a user's credentials and the new owner has not used it. On
+ * the single loopback node of `erlmcp serve` or `erlmcp stdio`, all sessions end with the node. */
 #include "upstream/instance/remote_session.h"
 
 #include <stdlib.h>

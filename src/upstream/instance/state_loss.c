@@ -1,3 +1,9 @@
+/* If a sandboxed server may have moved, the note adds what became of its files. A new instance
+ * gets a note only if its user's home directory is on another node, and none about write paths.
+ * All anonymous clients count as one user.
+ *
+ * A cluster server is placed again when it moves, and when its node restarts or pauses. Its note
+ * says how recently it started, because users who have never called it get the note too. */
 #include "upstream/instance/state_loss.h"
 
 #include <stdio.h>

@@ -1,3 +1,6 @@
+/* An acknowledged subscription follows its instance to another node. It can be lost if its
+ * retries fail within the upstream's timeout, or if the node reaches 16,384 instances of the
+ * upstream. */
 #include "upstream/instance/subscriptions.h"
 
 #include <string.h>
