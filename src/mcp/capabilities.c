@@ -1,3 +1,9 @@
+/* Calls to a user instance, and calls in 2026-07-28, carry their own client's capabilities in
+ * _meta. The gateway makes up for what a client lacks:
+ *
+ * - A client that cannot act on error -32042 gets -32000, with the links in the message.
+ * - A client that does not declare Apps is not shown app-only tools, and an app's empty content
+ *   is filled from structuredContent. */
 #include "mcp/capabilities.h"
 
 #include <inttypes.h>

@@ -1,3 +1,6 @@
+/* A keyword that an SDK might fail to compile is removed. The repaired schema must accept every
+ * result that the original does, so an enclosing "not" or "if" is removed too, and an enclosing
+ * "oneOf" becomes "anyOf". An outputSchema that does not describe an object is removed. */
 #include "mcp/schema_portable.h"
 
 #include <ctype.h>

@@ -1,4 +1,4 @@
-"""MCP Apps are offered only where a page cannot reach another server: doc/reference/catalog.md."""
+"""MCP Apps are offered only where a page cannot reach another server: doc/concepts/catalog.md."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Client capabilities and the skills of upstreams: doc/reference/catalog.md."""
+"""Client capabilities and the skills of upstreams: doc/concepts/catalog.md."""
 
 import hashlib
 import itertools

@@ -1,4 +1,4 @@
-"""Upstreams and clients of different protocol generations. See doc/reference/catalog.md."""
+"""Upstreams and clients of different protocol generations. See doc/concepts/catalog.md."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Lists expire although their servers announce no changes. See doc/reference/catalog.md."""
+"""Lists expire although their servers announce no changes. See doc/concepts/catalog.md."""
 
 import pathlib
 import re

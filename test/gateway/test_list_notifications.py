@@ -1,4 +1,4 @@
-"""Which clients are notified that their lists have changed: doc/reference/catalog.md."""
+"""Which clients are notified that their lists have changed: doc/concepts/catalog.md."""
 
 import json
 import pathlib

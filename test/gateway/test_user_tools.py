@@ -1,4 +1,4 @@
-"""Upstreams whose tools depend on the user. See doc/reference/catalog.md."""
+"""Upstreams whose tools depend on the user. See doc/concepts/catalog.md."""
 
 import concurrent.futures
 import contextlib

@@ -1,3 +1,6 @@
+/* A client that reconnects with an event ID is notified if its lists may have changed since that
+ * event. Without one, a client of 2025-06-18 or earlier is always notified, because it may be
+ * reconnecting, and a client of 2025-11-25 if a revision is newer than its session. */
 #include "gateway/catalog/list_version.h"
 
 #include <float.h>

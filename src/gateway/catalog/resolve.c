@@ -1,3 +1,7 @@
+/* While a user's own list is loading, tools/list waits for 300 ms, and then returns their stored
+ * list or else the catalog, under the same rules and pins. Two requests wait up to three seconds
+ * instead: a call of an unlisted tool, and tools/list on /mcp/NAME if the user has no stored
+ * list. */
 #include "gateway/catalog/resolve.h"
 
 #include <stdlib.h>

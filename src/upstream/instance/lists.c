@@ -20,7 +20,26 @@
  *
  * A *generation* is a family of protocol versions, with or without sessions. A *dual* upstream
  * supports both, and has separate lists for each. *Hints* say which tools are read-only with the
- * instance's own credentials. A *refresh* is the periodic fetch of lists that have expired. */
+ * instance's own credentials. A *refresh* is the periodic fetch of lists that have expired.
+ *
+ * Lists expire after five minutes whatever their ttlMs, because many servers never send
+ * list_changed. A stdio process that is never without a call is asked every ten minutes instead.
+ *
+ * A node refreshes the lists of at most four logins per upstream at a time; other users keep
+ * theirs until a later request. If a refresh fails, the previous list stays in use.
+ *
+ * A node refreshes the lists of about 50 idle session or user instances per second, so that a
+ * popular server cannot keep it busy. The catalog does not wait for them, and an instance that
+ * gets a call fetches its lists at once.
+ *
+ * A refresh does not postpone idleTimeout. The catalog of a session or user stdio upstream stays
+ * as it is once the process that listed it has stopped or has a client. The list of a stopped
+ * user instance outlives the user's sessions, for as long as the user stays active.
+ *
+ * An upstream of MCP 2026-07-28 announces its changes on a subscriptions/listen stream. The
+ * gateway opens one unless it has a session with that server over stdio, which brings the same
+ * notifications. If the stream ends or is refused, it tries again after a delay that doubles
+ * from five seconds to one minute, or to five minutes if the server does not know the method. */
 #include "upstream/instance/lists.h"
 
 #include <sys/param.h>
