@@ -1,3 +1,11 @@
+/* If a call has already run and its structuredContent cannot take the note, the result is
+ * delivered as text with isError, and says that the call ran.
+ *
+ * The note of a cluster upstream never makes a call fail. It is only a text block if there is no
+ * room.
+ *
+ * If the upstream answers a tool call with a JSON-RPC error, the note about lost state precedes
+ * that error's message. */
 #include "mcp/note.h"
 
 #include <string.h>

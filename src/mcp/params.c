@@ -1,3 +1,6 @@
+/* The envelope is rebuilt from the decoded fields, so that an upstream runs exactly what the
+ * gateway resolved. A key with NUL is a parse error, like a duplicate one. An upstream gets a
+ * progress token even if the client sent none. */
 #include "mcp/params.h"
 
 #include <string.h>

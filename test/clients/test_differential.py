@@ -1,7 +1,7 @@
 """Compares what each client gives its model, with and without the gateway.
 
 Each difference that these tests allow is listed under "What the model receives" in
-doc/reference/transparency.md. A client starts once per route, and all tests share the transcript.
+doc/reference/mcp.md. A client starts once per route, and all tests share the transcript.
 """
 
 import json

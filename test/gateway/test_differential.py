@@ -1,4 +1,4 @@
-"""The same conversations, directly and through three nodes. See doc/reference/transparency.md.
+"""The same conversations, directly and through three nodes. See doc/reference/mcp.md.
 
 DIFFERENTIAL_SEED selects other generated conversations, and DIFFERENTIAL_CALLS makes them longer.
 """

@@ -1,4 +1,4 @@
-"""Progress that an upstream uses as a keepalive. See doc/reference/transparency.md."""
+"""Progress that an upstream uses as a keepalive. See doc/reference/mcp.md."""
 
 import json
 

@@ -16,7 +16,7 @@ EVERYTHING = os.path.join(
 
 
 def normalize_list(answer):
-    """Sort a list result, and remove the declaration of the gateway's note (doc/reference/transparency.md)."""
+    """Sort a list result, and remove the declaration of the gateway's note (doc/reference/mcp.md)."""
     ((_, entries),) = answer["result"].items()
     for entry in entries:
         entry.get("outputSchema", {}).get("properties", {}).pop("erlmcpNote", None)

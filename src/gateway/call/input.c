@@ -1,3 +1,5 @@
+/* The last of a read-only call's three attempts waits until a pending elicitation is answered or
+ * the call's timeout expires, so a call that is waiting for its user survives a rolling restart. */
 #include "gateway/call/input.h"
 
 #include <assert.h>

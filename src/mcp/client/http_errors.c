@@ -1,3 +1,5 @@
+/* If the HTTP response to a call has only an error without an ID, the client gets that error's
+ * message. With status 200, a mutating call also reports "Outcome unknown". */
 #include "mcp/client/http_errors.h"
 
 #include <stdio.h>

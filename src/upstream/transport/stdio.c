@@ -1,3 +1,7 @@
+/* Output that looks like a damaged response, such as pretty-printed JSON or a response without
+ * an ID, fails the call that it belongs to. If that call cannot be determined, it times out.
+ *
+ * A read-only call whose response cannot be forwarded is retried once. */
 #include "upstream/transport/stdio.h"
 
 #include <inttypes.h>
