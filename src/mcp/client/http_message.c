@@ -1,3 +1,6 @@
+/* A mutating call keeps a silent connection open for up to 50 s, in case the network recovers.
+ * Lists and handshakes are not repeated earlier than Retry-After asks, but a handshake waits for
+ * an hour at most. */
 #include "mcp/client/http_message.h"
 
 #include <inttypes.h>

@@ -1,3 +1,17 @@
+/* With many files on a slow file system, each is checked less often. If an HTTP server responds
+ * with 401 first, the files are reread and the request is repeated once. Only a header that
+ * combines a file with a user's name or secret starts a new session when it changes.
+ *
+ * A file in a current or former sandbox.write path does not rotate. A node knows a former path
+ * only if it ran that server. While a write path hangs, the node cannot make this check, and
+ * postpones all rotations.
+ *
+ * The variables that decide what a sandbox allows do not rotate: PATH, PLAYWRIGHT_BROWSERS_PATH,
+ * those that locate CA certificates, and the address of a proxy or package registry. A password
+ * in such a URL does.
+ *
+ * Users' logins belong to one clientId. If the file with that ID changes, the clientSecret stops
+ * rotating too, and both take effect only with a restart. */
 #include "upstream/config/rotation.h"
 
 #include <stdio.h>

@@ -16,7 +16,14 @@
  *
  * A template is kept as a JSON array, because open transports share it by reference while
  * rotation.c replaces its literal text. That text is a JSON string. The other parts are private to
- * this file, and only new_reference() and part_at() know their encoding. */
+ * this file, and only new_reference() and part_at() know their encoding.
+ *
+ * A call is denied in these cases, the last two of which keep a name from traversing a path:
+ *
+ * - A header's value would not be one line of printable ASCII.
+ * - ${user:name} is used in env, and the name contains / or starts with a dot.
+ * - ${user:name} is used in a variable or header that has a slash of its own, and the name
+ *   starts with a dot or contains a space or any of /\:;,?#%&*". */
 #include "upstream/config/user_values.h"
 
 #include <ctype.h>
