@@ -1,3 +1,10 @@
+/* The current directory is never searched for erlmcp.env.
+ *
+ * In the installation's file, a relative path starts beside that file if its first component
+ * exists there and does not begin with a dot. Otherwise it starts at the current directory.
+ *
+ * A file that you name must be readable. If the installation's file exists but you cannot read
+ * it, start, foreground and restart exit with 78, and other commands skip it. */
 #include "node/cli/settings_file.h"
 
 #include <errno.h>

@@ -1,6 +1,15 @@
 /* A record is {"pid", "files", "settings", "variables"}. "files" identifies the files that were
  * read. The last two map names to {"digest", "source"}, where the source is "option", "shell" or
- * "file", and is absent for a default. */
+ * "file", and is absent for a default.
+ *
+ * `restart` also checks CREDENTIALS_DIRECTORY and the standard variables for tracing, proxies
+ * and CA certificates.
+ *
+ * A command that queries the node warns about settings that differ, except eval, rpc, ping and
+ * pid.
+ *
+ * Settings that the node got from options or its systemd unit are compared only by config and
+ * doctor, unless a command needs them to reach other nodes. */
 #include "node/cli/start_settings.h"
 
 #include <errno.h>
