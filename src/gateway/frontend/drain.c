@@ -1,3 +1,18 @@
+/* A busy instance keeps taking new calls during a drain. If the node is stopping, such a call
+ * has only the rest of drain_timeout to finish. New calls wait for the instance's replacement in
+ * two cases:
+ *
+ * - Too little of drain_timeout remains: 30 seconds, plus the longest time for which the drain
+ *   has had to wait for one of the instance's calls.
+ * - The calls from before the drain have ended, but later ones keep the instance busy. New calls
+ *   then wait for up to 2 seconds. If that is not enough, they run on the old instance, and the
+ *   node tries again when the calls that were in the way have ended. Each wait is twice as long
+ *   as the previous one, up to 30 seconds.
+ *
+ * If a load balancer is polling /readyz, even an idle node drains for two seconds when it stops,
+ * so that it is out of rotation before it exits. It skips this if no other member could take its
+ * requests. It also skips it after init:stop(), because RB-010 follows that with docker start,
+ * which has no effect on a running container. */
 #include "gateway/frontend/drain.h"
 
 #include <sys/param.h>
