@@ -45,9 +45,9 @@ struct upstream_update_request {
 /* Handle the notification TO_FRONTEND_UPDATE_UPSTREAM. The gateway must have an upstream set. */
 void gateway_on_update_request(struct frontend_request *request);
 
-/* Handle TO_FRONTEND_UNUSABLE_GRANTS, which has no payload. The reply is the JSON text of
- * upstream_check_unusable_grants(). */
-void gateway_on_unusable_grants_query(struct frontend_request *request);
+/* Handle TO_FRONTEND_NEEDS, which has no payload. The reply is the JSON text of
+ * upstream_check_served_needs(). */
+void gateway_on_needs_query(struct frontend_request *request);
 
 /* Handle the notification TO_FRONTEND_LOG_LEVEL, whose payload is the node's new enum log_level.
  * The gateway formats and sends debug lines only while the node would write them. */

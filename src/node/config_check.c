@@ -6,6 +6,7 @@
 #include "config/config.h"
 #include "config/drop_ins.h"
 #include "config/weak_cookie.h"
+#include "gateway/revision/checks.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
@@ -170,6 +171,40 @@ static json_t *read_servers_file(const char *path, struct error_list *errors)
 	return document;
 }
 
+/* The caller releases sandbox.protected_paths. */
+static struct upstream_set_options read_upstream_options(const struct node_config *c)
+{
+	struct upstream_set_options options = {.local = c->local,
+	                                       .has_sign_in = is_set(c, "account_url"),
+	                                       .default_state = c->default_state,
+	                                       .optional = c->upstreams_optional};
+
+	sandbox_options_init(c, &options.sandbox);
+	return options;
+}
+
+json_t *config_check_needs(const struct node_config *c, json_t *servers, json_t *rules,
+                           json_t *shared_secrets)
+{
+	struct upstream_set_options options = read_upstream_options(c);
+	AUTO_ERROR_LIST reported_by_validate = {0};
+	json_auto_t *own = NULL;
+	json_auto_t *settings = NULL;
+	json_t *needs;
+
+	if (servers == NULL && c->mcp_servers_file[0] != '\0')
+		servers = own = read_servers_file(c->mcp_servers_file, &reported_by_validate);
+	options.shared_secrets = shared_secrets;
+	needs = upstream_check_needs(c->mcp_servers_file, servers, &options);
+	json_decref(options.sandbox.protected_paths);
+	settings = revision_check_settings(servers, rules, signed_identity_issuer(c) != NULL,
+	                                   is_set(c, "oidc_issuer") && !is_set(c, "oidc_allow"));
+	for (size_t i = 0; i < json_array_size(settings); i++)
+		upstream_needs_add(needs, NULL, json_string_value(json_array_get(settings, i)),
+		                   NULL, true);
+	return needs;
+}
+
 void config_check_servers(json_t *list, const struct node_config *c, json_t *document,
                           const char *label, bool online)
 {
@@ -180,15 +215,12 @@ void config_check_servers(json_t *list, const struct node_config *c, json_t *doc
 	    address_ranges_parse(config_get_text(c, "fetch_allowed_networks"), &guard.allowed);
 	struct config_problems problems = {list, "mcp_servers_file", label,
 	                                   "see doc/reference/servers.md"};
-	struct upstream_set_options options = {.local = c->local,
-	                                       .has_sign_in = is_set(c, "account_url"),
-	                                       .default_state = c->default_state};
+	struct upstream_set_options options = read_upstream_options(c);
 	AUTO_ERROR_LIST errors = {0};
 	AUTO_ERROR_LIST warnings = {0};
 	json_auto_t *servers = document != NULL ? json_incref(document)
 	                                        : read_servers_file(c->mcp_servers_file, &errors);
 
-	sandbox_options_init(c, &options.sandbox);
 	if (servers != NULL)
 		upstream_check_document(c->mcp_servers_file, servers, &options,
 		                        checks_logins ? &guard : NULL, &errors, &warnings);

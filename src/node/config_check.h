@@ -22,6 +22,12 @@ json_t *config_check_files(const struct node_config *values, bool online);
 void config_check_servers(json_t *list, const struct node_config *c, json_t *document,
                           const char *label, bool online);
 
+/* Return a new array of what this host lacks for borrowed servers and rules, in the form of
+ * upstream_check_needs(). If servers is NULL, the node's own file is read; rules may be NULL.
+ * shared_secrets is as in struct upstream_set_options. */
+json_t *config_check_needs(const struct node_config *c, json_t *servers, json_t *rules,
+                           json_t *shared_secrets);
+
 /* Return true if an element of such an array is an error, as opposed to a warning. */
 bool config_problem_is_error(const json_t *problem);
 /* Append a problem to b as "FILE:LINE: MESSAGE", without the parts that it lacks. */

@@ -446,7 +446,7 @@ void node_set_alarm(struct node *n, enum alarm alarm, const char *detail)
 	    .type = CORE_EV_ALARM, .alarm = alarm, .up = detail != NULL, .peer = "", .text = text};
 	const size_t pos = find_alarm(n, &ev);
 
-	(void)snprintf(text, sizeof text, "%.60s%s%.440s", alarm_title(alarm), ev.up ? ": " : "",
+	(void)snprintf(text, sizeof text, "%.60s%s%.940s", alarm_title(alarm), ev.up ? ": " : "",
 	               ev.up ? detail : "");
 	if (ev.up != (pos < n->n_alarms))
 		node_on_core_event(n, &ev);

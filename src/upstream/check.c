@@ -6,9 +6,7 @@
 
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
-#include "lib/os/path_io.h"
-#include "lib/os/text_file.h"
-#include "upstream/auth/credentials.h"
+#include "upstream/auth/secrets.h"
 #include "upstream/config/arguments.h"
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
@@ -17,6 +15,7 @@
 #include "upstream/config/grants.h"
 #include "upstream/config/http.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/needs.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/config/user_values.h"
@@ -119,38 +118,6 @@ static void check_process(const struct upstream_set *set, const struct upstream_
 	check_package_version(set, config);
 }
 
-static bool has_other_encoding(const char *path)
-{
-	AUTO_BUF text = buf_with_limit(CREDENTIALS_TOKEN_MAX);
-	const char *cause;
-
-	return text_file_read(path, &text, &cause) == ST_INVALID;
-}
-
-static void check_credential_files(struct credentials *credentials, struct error_list *errors)
-{
-	const uint64_t timeouts = path_io_history()->timeouts;
-	char message[UPSTREAM_REASON_MAX];
-	const char *problem = NULL;
-
-	if (!error_list_concerns(errors, "tokenFile"))
-		problem = credentials_check_token_file(credentials, 1);
-	if (problem != NULL) {
-		(void)snprintf(message, sizeof message, "\"tokenFile\": %.512s", problem);
-		if (path_io_history()->timeouts == timeouts &&
-		    has_other_encoding(credentials_config(credentials)->token_file))
-			error_add(errors, "tokenFile", "%s", message);
-		else
-			upstream_config_add_missing(errors, "tokenFile", message);
-	}
-	if (error_list_concerns(errors, "clientCertFile") ||
-	    error_list_concerns(errors, "clientKeyFile"))
-		return;
-	problem = credentials_check_certificate(credentials, 1);
-	if (problem != NULL)
-		upstream_config_add_missing(errors, "clientCertFile", problem);
-}
-
 /* errors must be empty. An entry that a node could use is added to the file's configs. */
 static void check_entry(struct upstream_set *set, const char *name, json_t *entry,
                         struct error_list *errors)
@@ -173,7 +140,7 @@ static void check_entry(struct upstream_set *set, const char *name, json_t *entr
 	if (config->login_problem != NULL)
 		error_add(errors, "oauth", "%s", config->login_problem);
 	if (config->credentials != NULL && errors->status != ST_TIMEOUT)
-		check_credential_files(config->credentials, errors);
+		needs_check_credentials(config->credentials, 1, errors);
 	file->warnings = warnings;
 	upstream_config_add_for_entry(warnings, file->json, name, NULL, &found);
 	if (is_usable)
@@ -311,17 +278,61 @@ json_t *upstream_check_warnings(const struct upstream_set *served, json_t *docum
 	return texts;
 }
 
-json_t *upstream_check_unusable_grants(const struct upstream_set *served)
+void upstream_needs_add(json_t *needs, const char *upstream, const char *problem, const char *fix,
+                        bool blocks)
 {
-	json_t *warnings = json_object();
+	(void)json_array_append_new(needs,
+	                            json_pack("{s:s?, s:o, s:o, s:b}", "upstream", upstream,
+	                                      "problem", json_text(problem), "fix",
+	                                      json_text(fix == NULL ? "" : fix), "blocks", blocks));
+}
 
-	if (served == NULL)
-		return warnings;
-	QUEUE_EACH (const struct upstream, up, &served->upstreams, link) {
-		json_t *warning = up->removed ? NULL : grants_describe_unusable(up->config);
+static void add_needs_of_entry(const struct upstream_set *set, const char *name, json_t *entry,
+                               json_t *needs)
+{
+	AUTO_ERROR_LIST errors = {0};
+	json_auto_t *grants = needs_check_entry(set->file, name, entry, &errors);
+	struct secret_set literals = {.configured = NULL};
+	char problem[UPSTREAM_REASON_MAX];
 
-		if (warning != NULL)
-			(void)json_object_set_new(warnings, up->config->name, warning);
+	if (errors.n > 0 && !secret_mask_collect(entry, &literals.configured))
+		error_list_clear(&errors);
+	for (size_t i = 0; i < errors.n; i++) {
+		const struct error *error = &errors.items[i];
+
+		/* The entry is excluded, or its shared secret is not known here. */
+		if (error->code == ST_REFUSED || error->code == ST_AGAIN)
+			continue;
+		(void)snprintf(problem, sizeof problem, "%s", error->message);
+		secrets_redact(literals, problem, sizeof problem);
+		upstream_needs_add(needs, name, problem, error->fix,
+		                   !upstream_is_listed(set->options.optional, name));
 	}
-	return warnings;
+	json_decref(literals.configured);
+	if (grants != NULL)
+		upstream_needs_add(needs, name, json_string_value(grants), NEEDS_GRANT_FIX, false);
+}
+
+json_t *upstream_check_needs(const char *path, json_t *document,
+                             const struct upstream_set_options *options)
+{
+	AUTO_ERROR_LIST ignored = {0};
+	struct upstream_set *set = open_set(path, document, options, &ignored);
+	json_t *needs = json_array();
+	const char *name;
+	json_t *entry;
+
+	json_object_foreach (upstream_config_entries(document), name, entry) {
+		if (!upstream_config_is_disabled(entry))
+			add_needs_of_entry(set, name, entry, needs);
+	}
+	upstream_set_free(set);
+	return needs;
+}
+
+json_t *upstream_check_served_needs(const struct upstream_set *served)
+{
+	if (served == NULL)
+		return json_array();
+	return upstream_check_needs(served->file->path, served->file->json, &served->options);
 }

@@ -42,8 +42,16 @@ CHECKED enum status upstream_check_new_arguments(const struct upstream_set *serv
                                                  json_t *document, const json_t *in_force,
                                                  char reason[UPSTREAM_REASON_MAX]);
 
-/* Return a new object with the result of grants_describe_unusable() for each upstream in service
- * that has one, by name. served may be NULL. HTTP thread only. */
-json_t *upstream_check_unusable_grants(const struct upstream_set *served);
+/* Return a new array of what keeps the enabled entries of a borrowed document, which may be NULL,
+ * from running on this node (config/needs.h). Each element has "upstream", which is null for a need
+ * of the whole node, "problem", "fix" and "blocks". The last is false for a path that the server
+ * may not need, and for an optional upstream. It contains no secrets. */
+json_t *upstream_check_needs(const char *path, json_t *document,
+                             const struct upstream_set_options *options);
+/* Likewise for the document in force in a set, which may be NULL. HTTP thread only. */
+json_t *upstream_check_served_needs(const struct upstream_set *served);
+/* Append an element to such an array. upstream and fix may be NULL. */
+void upstream_needs_add(json_t *needs, const char *upstream, const char *problem, const char *fix,
+                        bool blocks);
 
 #endif

@@ -25,6 +25,7 @@
 #include "upstream/package/package.h"
 #include "upstream/process/confinement.h"
 #include "upstream/provider.h"
+#include "upstream/repair.h"
 
 #define SWAP(one, other)                      \
 	do {                                  \
@@ -35,6 +36,8 @@
 
 /* Intervals between attempts to read entries whose files were not responding. */
 enum { RETRY_MIN_MS = 1000, RETRY_MAX_MS = 60000 };
+
+enum { REPAIR_INTERVAL_MS = 5000 }; /* between searches for what the entries lacked */
 
 enum {
 	ROTATION_TICKS = 10,       /* at least, between checks of one upstream's credential files */
@@ -51,6 +54,7 @@ struct upstream_reload {
 	char *definitions_text; /* see upstream_set_definitions(); owned */
 	bool awaits_files;      /* an entry needs a file that was not responding or not valid */
 	unsigned recoveries;    /* path_io_recoveries() before the entries were read */
+	int64_t searched_ms;    /* when it last looked for what the entries lacked */
 	unsigned round_ticks;   /* since the round of checks of credential files began */
 	size_t n_checked;       /* upstreams that this round has passed */
 };
@@ -494,7 +498,9 @@ static enum status apply_file(struct upstream_set *set, struct upstream_file *pa
 	reload->unloaded = !serving;
 	record_definitions(reload, parsed);
 	apply_config(set, parsed, &upstreams, was_serving);
+	repair_note_absent_grants(set);
 	catalog_conflicts_invalidate(set->conflicts);
+	file->refuses_exposure = parsed->refuses_exposure;
 	SWAP(file->json, parsed->json);
 	SWAP(file->plain_names, parsed->plain_names);
 	SWAP(file->skipped, parsed->skipped);
@@ -524,16 +530,30 @@ static enum status apply_document(struct upstream_set *set, json_t *document,
 	return st;
 }
 
-void upstream_set_retry_files(struct upstream_set *set)
+static void read_entries_again(struct upstream_set *set)
 {
 	char unused[UPSTREAM_REASON_MAX];
-	int64_t delay_ms;
 
-	if (!set->reload->awaits_files || set->file->json == NULL)
-		return;
-	delay_ms = set->reload->recoveries == path_io_recoveries() ? RETRY_MAX_MS : RETRY_MIN_MS;
-	if (upstream_set_now_ms(set) - set->file->skipped_ms >= delay_ms)
+	if (set->file->json != NULL)
 		(void)apply_document(set, set->file->json, unused);
+}
+
+void upstream_set_retry_files(struct upstream_set *set)
+{
+	struct upstream_reload *reload = set->reload;
+	const int64_t now_ms = upstream_set_now_ms(set);
+	const int64_t delay_ms =
+	    reload->recoveries == path_io_recoveries() ? RETRY_MAX_MS : RETRY_MIN_MS;
+
+	repair_note_absent_grants(set);
+	if (reload->awaits_files && now_ms - set->file->skipped_ms >= delay_ms)
+		read_entries_again(set);
+	if (set->held || now_ms - reload->searched_ms < REPAIR_INTERVAL_MS)
+		return;
+	reload->searched_ms = now_ms;
+	if (upstream_file_is_repaired(set->file))
+		read_entries_again(set);
+	repair_check(set);
 }
 
 void upstream_set_rotate_credentials(struct upstream_set *set)
@@ -583,14 +603,6 @@ json_t *upstream_set_credential_files(const struct upstream_set *set)
 static struct upstream *find_in_force(const struct upstream_set *set, const char *name)
 {
 	return (struct upstream *)upstream_set_find(set, name, strlen(name));
-}
-
-static void read_entries_again(struct upstream_set *set)
-{
-	char unused[UPSTREAM_REASON_MAX];
-
-	if (set->file->json != NULL)
-		(void)apply_document(set, set->file->json, unused);
 }
 
 static bool skips_entry_with_secret(const struct upstream_file *file)

@@ -61,7 +61,8 @@ bool upstream_set_find_config_error(const struct upstream_set *set, char ret[UPS
  * with different credentials have the same text. It may still contain other secrets. */
 const char *upstream_set_definitions(const struct upstream_set *set);
 
-/* Read all entries again if one needed a file that was not responding, and may be now. */
+/* Read all entries again if one needed a file that has arrived or may respond now, and look for
+ * other repairs (upstream/repair.h). Call it on every tick. */
 void upstream_set_retry_files(struct upstream_set *set);
 
 /* Put changed credential files in force (config/rotation.h). Call it on every tick. */

@@ -1,19 +1,15 @@
 #include "upstream/stats.h"
 
-#include <errno.h>
-#include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "lib/os/path_io.h"
 #include "mcp/catalog.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/grants.h"
+#include "upstream/config/needs.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/health.h"
 #include "upstream/diagnostics/output.h"
@@ -52,58 +48,22 @@ static bool count_instances(const struct upstream *up, struct upstream_stats *st
 	return any_ready;
 }
 
-static bool may_be_executable(const char *path)
-{
-	const int error = path_io_access(path, X_OK);
-
-	return error == 0 || error == ETIMEDOUT;
-}
-
-static bool is_in_path(const char *program, const char *search_path)
-{
-	char path[PATH_MAX];
-
-	for (const char *at = search_path; at != NULL && *at != '\0'; at += *at == ':') {
-		const size_t len = strcspn(at, ":");
-
-		(void)snprintf(path, sizeof path, "%.*s/%s", (int)len, at, program);
-		if (may_be_executable(path))
-			return true;
-		at += len;
-	}
-	return false;
-}
-
-/* Return false only if the command certainly cannot be executed. */
-static bool may_have_program(const struct upstream_config *config)
-{
-	const char *program = config->argv[0];
-
-	if (config->url != NULL)
-		return true;
-	if (strchr(program, '/') != NULL)
-		return program[0] != '/' || may_be_executable(program);
-	for (char *const *variable = config->env; *variable != NULL; variable++) {
-		if (strncmp(*variable, "PATH=", 5) == 0 && is_in_path(program, *variable + 5))
-			return true;
-	}
-	return is_in_path(program, getenv("PATH")) || is_in_path(program, "/bin:/usr/bin");
-}
-
 static enum upstream_check fail_check(struct upstream_stats *stats, const char *error)
 {
-	(void)snprintf(stats->check_error, sizeof stats->check_error, "%.255s", error);
+	(void)snprintf(stats->check_error, sizeof stats->check_error, "%.511s", error);
 	return UPSTREAM_CHECK_FAILED;
 }
 
 enum upstream_check upstream_check_installation(struct upstream *up, struct upstream_stats *stats)
 {
-	char error[128];
+	AUTO_ERROR_LIST errors = {0};
 
-	up->program_found = up->program_found || may_have_program(up->config);
+	if (!up->program_found)
+		needs_check_program(up->config, &errors);
+	up->program_found = errors.n == 0;
 	if (!up->program_found) {
-		(void)snprintf(error, sizeof error, "%.100s: no such program", up->config->argv[0]);
-		return fail_check(stats, error);
+		error_list_format(&errors, NULL, stats->check_error, sizeof stats->check_error);
+		return UPSTREAM_CHECK_FAILED;
 	}
 	if (package_is_ready(up->package))
 		return UPSTREAM_CHECK_SKIPPED;
@@ -181,5 +141,5 @@ void upstream_get_skipped_stats(const struct upstream_set *set, const char *name
 	(void)snprintf(stats->name, sizeof stats->name, "%s", name);
 	(void)snprintf(stats->last_error, sizeof stats->last_error, "skipped: %s",
 	               skipped_reason(skip));
-	stats->check = fail_check(stats, stats->last_error);
+	stats->check = fail_check(stats, skipped_reason(skip));
 }

@@ -15,7 +15,8 @@
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
-#include "upstream/config/grants.h"
+#include "upstream/config/layout.h"
+#include "upstream/config/needs.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/output.h"
@@ -40,8 +41,8 @@ enum {
 
 struct upstream_trial {
 	struct upstream_set set;
-	enum status result; /* see upstream_trial_poll() */
-	char reason[UPSTREAM_REASON_MAX];
+	enum status result;  /* see upstream_trial_poll() */
+	json_t *failures;    /* see upstream_trial_failures(); owned */
 	int64_t deadline_ms; /* for the result or, once it is closed, for freeing it */
 	int64_t install_deadline_ms;
 	struct buf warnings;
@@ -94,8 +95,13 @@ static void finish(struct upstream_trial *trial, enum status result)
 
 static void fail(struct upstream_trial *trial, const char *name, const char *cause)
 {
-	if (trial->result == ST_AGAIN)
-		finish(trial, upstream_file_reject(trial->set.file, name, cause, trial->reason));
+	struct upstream *up = (struct upstream *)upstream_set_find(&trial->set, name, strlen(name));
+	char text[UPSTREAM_REASON_MAX];
+
+	(void)!upstream_file_reject(trial->set.file, name, cause, text);
+	(void)json_array_append_new(trial->failures, json_text(text));
+	if (up != NULL)
+		stop_testing(up);
 }
 
 static void add_warning(struct upstream_trial *trial, const char *name, const char *summary,
@@ -133,12 +139,42 @@ static void trial_free(struct upstream_trial *trial)
 	confinement_free(set->confinement);
 	output_log_free(set->output);
 	json_decref(set->logins);
+	json_decref(trial->failures);
 	json_decref(trial->unusable_grants);
 	buf_close(&trial->warnings);
 	free(trial);
 }
 
 /* --- Starting --------------------------------------------------------------------------------- */
+
+/* Report all that the node lacks for an entry, which fails the trial only if is_required. Returns
+ * whether the entry can run. */
+static bool check_needs(struct upstream_trial *trial, const char *name, bool is_required)
+{
+	const struct upstream_file *file = trial->set.file;
+	json_t *entry = json_object_get(upstream_config_entries(file->json), name);
+	AUTO_ERROR_LIST errors = {0};
+	json_t *grants = needs_check_entry(file, name, entry, &errors);
+	char text[UPSTREAM_REASON_MAX];
+
+	if (grants != NULL)
+		(void)json_object_set_new(trial->unusable_grants, name, grants);
+	for (size_t i = 0; i < errors.n; i++) {
+		error_format(&errors.items[i], ERROR_FOR_OPERATOR, text, sizeof text);
+		if (is_required)
+			fail(trial, name, text);
+		else if (upstream_is_listed(trial->set.options.optional, name))
+			add_warning(trial, name, OPTIONAL_FAILURE, text);
+	}
+	return errors.n == 0;
+}
+
+/* The cause of skipping an entry stands even if it has just gone, because nothing is tested. */
+static void reject_skipped(struct upstream_trial *trial, const char *name, const json_t *skip)
+{
+	if (check_needs(trial, name, true))
+		fail(trial, name, skipped_reason(skip));
+}
 
 /* An error that the set in service has as well does not count. */
 static void check_entries(struct upstream_trial *trial)
@@ -156,11 +192,11 @@ static void check_entries(struct upstream_trial *trial)
 		if (skipped_status(value) == ST_REFUSED)
 			continue;
 		if (is_missing && upstream_is_listed(trial->set.options.optional, name))
-			add_warning(trial, name, OPTIONAL_FAILURE, skipped_reason(value));
+			(void)check_needs(trial, name, false);
 		else if (trial->tests_all ||
 		         !upstream_document_same_entry(served->json, file->json, name) ||
 		         !(is_known || is_missing))
-			fail(trial, name, skipped_reason(value));
+			reject_skipped(trial, name, value);
 	}
 	json_object_foreach (file->invalid_tool_sets, name, value) {
 		if (json_equal(value, json_object_get(served->invalid_tool_sets, name)) != 1)
@@ -176,14 +212,6 @@ static bool is_working(struct upstream *up)
 	return stats.check == UPSTREAM_CHECK_PASSED;
 }
 
-static void check_sandbox_paths(struct upstream_trial *trial, const struct upstream *up)
-{
-	json_t *warning = grants_describe_unusable(up->config);
-
-	if (warning != NULL)
-		(void)json_object_set_new(trial->unusable_grants, up->config->name, warning);
-}
-
 /* Rebuilding the catalogs of 200 servers would stall every member for a second. */
 static void inherit_catalog(struct upstream *up, const struct upstream *old)
 {
@@ -196,16 +224,19 @@ static void inherit_catalog(struct upstream *up, const struct upstream *old)
 	upstream_rebuild_catalog(up);
 }
 
-/* An entry that is already in force does not prevent changes to others. */
-static void check_login(struct upstream_trial *trial, const struct upstream_config *config)
+/* An entry that is already in force does not prevent changes to others. Returns false if the entry
+ * has failed. */
+static bool check_login(struct upstream_trial *trial, const struct upstream_config *config)
 {
 	const struct upstream_file *served = trial->set.served->file;
 
 	if (config->login_problem == NULL)
-		return;
-	if (trial->tests_all ||
-	    !upstream_document_same_entry(served->json, trial->set.file->json, config->name))
-		fail(trial, config->name, config->login_problem);
+		return true;
+	if (!trial->tests_all &&
+	    upstream_document_same_entry(served->json, trial->set.file->json, config->name))
+		return true;
+	fail(trial, config->name, config->login_problem);
+	return false;
 }
 
 static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
@@ -213,8 +244,9 @@ static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 	const struct upstream_file *served = trial->set.served->file;
 	const char *name = up->config->name;
 	struct upstream *old = find_served(&trial->set, name);
+	const bool is_optional = upstream_is_listed(trial->set.options.optional, name);
+	bool can_run = check_login(trial, up->config);
 
-	check_login(trial, up->config);
 	if (old != NULL) {
 		up->under_test =
 		    upstream_trial_restarts(trial, name) || (trial->tests_all && !is_working(old));
@@ -229,8 +261,8 @@ static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 	if (!secret_mask_collect(up->config->entry, &up->config->secrets))
 		fail(trial, name, status_text(ST_NOMEM));
 	if (up->under_test || trial->tests_all)
-		check_sandbox_paths(trial, up);
-	if (!up->under_test || trial->result != ST_AGAIN)
+		can_run &= check_needs(trial, name, up->under_test && !is_optional);
+	if (!up->under_test || !can_run)
 		stop_testing(up);
 }
 
@@ -238,8 +270,10 @@ static struct upstream_trial *start_trial(struct upstream_set *set, json_t *docu
                                           bool tests_all)
 {
 	struct upstream_trial *trial = xcalloc(1, sizeof *trial);
+	char reason[UPSTREAM_REASON_MAX];
 	struct upstream_set *own;
 
+	trial->failures = json_array();
 	buf_init(&trial->warnings, SIZE_MAX);
 	trial->unusable_grants = json_object();
 	trial->tests_all = tests_all;
@@ -265,9 +299,9 @@ static struct upstream_trial *start_trial(struct upstream_set *set, json_t *docu
 	upstream_file_assign(own->file, document);
 	trial->deadline_ms = upstream_set_now_ms(set) + START_TIMEOUT_MS;
 	trial->install_deadline_ms = upstream_set_now_ms(set) + INSTALL_TIMEOUT_MS;
-	trial->result = upstream_set_parse(own, own->file, &own->upstreams, trial->reason) == ST_OK
-	                    ? ST_AGAIN
-	                    : ST_INVALID;
+	trial->result = ST_AGAIN;
+	if (upstream_set_parse(own, own->file, &own->upstreams, reason) != ST_OK)
+		(void)json_array_append_new(trial->failures, json_text(reason));
 	check_entries(trial);
 	for (struct queue *pos = own->upstreams.next; pos != &own->upstreams; pos = pos->next)
 		prepare_upstream(trial, CONTAINER_OF(pos, struct upstream, link));
@@ -333,12 +367,10 @@ static void fail_start(struct upstream_trial *trial, const struct upstream *up, 
 	const bool may_conflict = up->config->url == NULL && package_is_ready(up->package) &&
 	                          old != NULL && old->has_started && old->config->url == NULL &&
 	                          old->n_instances > 0;
-	const char *missing = json_opt_str(trial->unusable_grants, up->config->name);
+	const bool lacks_path = json_object_get(trial->unusable_grants, up->config->name) != NULL;
 	json_auto_t *advised = NULL;
 
-	if (missing != NULL)
-		advised = json_sprintf("%s. Note that %s", cause, missing);
-	else if (may_conflict)
+	if (may_conflict && !lacks_path)
 		advised = json_sprintf(
 		    "%s. It was tested beside the running server; if that holds a lock or a port, "
 		    "set \"maxProcesses\": 1, or skip the test with --force",
@@ -431,8 +463,7 @@ static void test_upstream(struct upstream_trial *trial, struct upstream *up, int
 
 static void warn_about_client_limits(struct upstream_trial *trial)
 {
-	json_auto_t *warnings =
-	    trial->result == ST_AGAIN ? upstream_set_check_client_limits(&trial->set) : NULL;
+	json_auto_t *warnings = upstream_set_check_client_limits(&trial->set);
 	const json_t *warning;
 	size_t i;
 
@@ -456,18 +487,23 @@ static void advance(struct upstream_trial *trial, int64_t now_ms)
 	}
 	if (pending)
 		return;
-	if (trial->result == ST_AGAIN)
-		upstream_set_describe_conflicts(&trial->set, &trial->warnings);
+	if (json_array_size(trial->failures) > 0) {
+		finish(trial, ST_INVALID);
+		return;
+	}
+	upstream_set_describe_conflicts(&trial->set, &trial->warnings);
 	warn_about_client_limits(trial);
 	finish(trial, ST_OK);
 }
 
-enum status upstream_trial_poll(const struct upstream_trial *trial,
-                                char reason[UPSTREAM_REASON_MAX])
+enum status upstream_trial_poll(const struct upstream_trial *trial)
 {
-	if (trial->result == ST_INVALID)
-		memcpy(reason, trial->reason, UPSTREAM_REASON_MAX);
 	return trial->result;
+}
+
+json_t *upstream_trial_failures(const struct upstream_trial *trial)
+{
+	return trial->failures;
 }
 
 const char *upstream_trial_warnings(struct upstream_trial *trial)

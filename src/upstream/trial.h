@@ -25,10 +25,12 @@ struct upstream_trial;
 struct upstream_trial *upstream_trial_start(struct upstream_set *set, json_t *document);
 /* Like upstream_trial_start(), but also test the unchanged upstreams that are not known to work. */
 struct upstream_trial *upstream_trial_start_all(struct upstream_set *set, json_t *document);
-/* Return ST_AGAIN while the trial runs, ST_OK if it has passed, or ST_INVALID with the upstream and
- * the cause in reason, which contains no secrets. upstream_set_tick() advances it. */
-CHECKED enum status upstream_trial_poll(const struct upstream_trial *trial,
-                                        char reason[UPSTREAM_REASON_MAX]);
+/* Return ST_AGAIN while the trial runs, ST_OK if it has passed, or ST_INVALID. It goes on after a
+ * failure, in order to find the others. upstream_set_tick() advances it. */
+CHECKED enum status upstream_trial_poll(const struct upstream_trial *trial);
+/* Return a borrowed array with a text for each failure so far. It has the upstream, the cause and
+ * the fix, and no secrets. What the node lacks (config/needs.h) is there from the start. */
+json_t *upstream_trial_failures(const struct upstream_trial *trial);
 /* Stop the trial's processes and give it up, at any time before upstream_set_free(). While it is
  * open and for a minute afterward, upstream_set_apply() reuses its installations and lists. Accepts
  * NULL. */

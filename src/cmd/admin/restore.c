@@ -16,6 +16,9 @@
 #include "gateway/revision/edits.h"
 #include "gateway/revision/store.h"
 #include "lib/base/arena.h"
+#include "lib/base/json_text.h"
+#include "lib/base/printable.h"
+#include "node/backup_check.h"
 #include "node/cli/cli.h"
 #include "node/cli/remote.h"
 #include "node/cli/service.h"
@@ -164,23 +167,60 @@ static bool check_no_other_cluster(const struct cli *c)
 	return !found;
 }
 
+static void print_obstacle(const struct cli *c, const char *label, const char *problem,
+                           const char *fix)
+{
+	AUTO_BUF line = buf_with_limit(SIZE_MAX);
+
+	printable_text(&line, label);
+	printable_text(&line, problem);
+	buf_printf(&line, "%s", fix[0] == '\0' ? "" : "; ");
+	printable_text(&line, fix);
+	(void)fprintf(stderr, "%s: %s\n", c->program, buf_text(&line));
+}
+
+/* A missing key would leave the whole node unusable. What a server lacks costs only that server,
+ * and can be installed later, so it must not delay the restore. */
+static bool check_needs(const struct cli *c, const struct store *s, size_t *ret_warnings)
+{
+	AUTO_ERROR_LIST errors = {0};
+	json_auto_t *needs = backup_check(&c->config.values, s, &errors);
+	const json_t *need;
+	size_t i;
+
+	for (i = 0; i < errors.n; i++)
+		print_obstacle(c, "", errors.items[i].message, errors.items[i].fix);
+	json_array_foreach (needs, i, need) {
+		const char *upstream = json_opt_str(need, "upstream");
+		char label[256] = "warning: ";
+
+		if (upstream != NULL)
+			(void)snprintf(label, sizeof label, "warning: upstream \"%s\": ", upstream);
+		print_obstacle(c, label, json_get_str(need, "problem"), json_get_str(need, "fix"));
+	}
+	*ret_warnings = json_array_size(needs);
+	return errors.n == 0;
+}
+
 /* Run all checks, so that one attempt names every obstacle. */
-static bool check_restorable(const struct cli *c)
+static bool check_restorable(const struct cli *c, const struct store *s, size_t *ret_warnings)
 {
 	const bool is_empty = check_data_dir_empty(c);
+	const bool is_alone = check_no_other_cluster(c);
 
-	return check_no_other_cluster(c) && is_empty;
+	return check_needs(c, s, ret_warnings) && is_empty && is_alone;
 }
 
 static int restore_locked(const struct cli *c, const struct archive_header *header, struct store *s,
                           bool dry_run)
 {
 	const int code = offline_finish_interrupted(c, !dry_run);
+	size_t n_warnings;
 	size_t n_keys;
 
 	if (code >= 0)
 		return code;
-	if (!check_restorable(c) || !discard_sign_ins(c, s) ||
+	if (!check_restorable(c, s, &n_warnings) || !discard_sign_ins(c, s) ||
 	    !offline_suspend_keys(c, s, store_index(s) + 1, &n_keys))
 		return CLI_FAILED;
 	offline_warn_about_revocations("after the backup");
@@ -190,6 +230,10 @@ static int restore_locked(const struct cli *c, const struct archive_header *head
 		             "clients, repeat later changes with `erlmcp-admin apply`. The node's\n"
 		             "own files may be older than this revision.\n\n",
 		             revision_of_backup(s));
+	if (n_warnings > 0)
+		(void)printf(
+		    "Some servers may not work until you act on the warnings above, on every\n"
+		    "member. You can do that after the restore.\n\n");
 	if (!dry_run)
 		return bootstrap_restored(c, header, s);
 	(void)printf("The backup can be restored into %s, for %s. Nothing was changed.\n",

@@ -91,7 +91,7 @@ enum frontend_request_type {
 	TO_FRONTEND_LIST_NAMES,      /* catalog_names_on_request() */
 	TO_FRONTEND_REVIEWED,        /* revision_changes_on_reviewed() */
 	TO_FRONTEND_ADMITTED,        /* revision_files_on_admitted() */
-	TO_FRONTEND_UNUSABLE_GRANTS, /* gateway_on_unusable_grants_query() */
+	TO_FRONTEND_NEEDS,           /* gateway_on_needs_query() */
 	TO_FRONTEND_TRUSTED_PROXIES, /* gateway_on_trusted_proxies() */
 	FRONTEND_REQUEST_TYPES
 };

@@ -25,7 +25,11 @@
  * coordinator sends each member a "poll", which keeps its check alive, and receives a "state".
  * While that is CHECK_MISSING, some polls carry the documents. An "end" saves the member the wait
  * for its timeout. Any message may therefore be lost. A member that stays silent for SILENCE_US,
- * as it does while it lags behind the base, is left out. */
+ * as it does while it lags behind the base, is left out.
+ *
+ * A failed check does not end CHECK at once, so that one attempt names every obstacle. A "state"
+ * has all of a member's "obstacles" so far, and the first one as its "cause", which is all that
+ * release 0.10.0 sends and reads. */
 #include "gateway/revision/change.h"
 
 #include <inttypes.h>
@@ -47,6 +51,7 @@
 #include "gateway/revision/files.h"
 #include "gateway/revision/inspect.h"
 #include "gateway/revision/lockout.h"
+#include "gateway/revision/obstacles.h"
 #include "gateway/revision/preview.h"
 #include "gateway/revision/review.h"
 #include "lib/base/alloc.h"
@@ -62,7 +67,8 @@
 enum {
 	SILENCE_US = 10000000, /* after which a coordinator or member is taken to be gone */
 	RESEND_US = 1000000,
-	COMMITS_MAX = 8,                    /* attempts of one change */
+	COLLECTION_US = 15000000, /* after the first obstacle, for the trials that still run */
+	COMMITS_MAX = 8,          /* attempts of one change */
 	PARTICIPANTS_MAX = 2 * MEMBERS_MAX, /* a member that restarts is a new one */
 	CAUSE_MAX = UPSTREAM_REASON_MAX + ACCESS_ERROR_MAX,
 	REPORT_MAX = 16 << 20,
@@ -83,7 +89,8 @@ struct check {
 	bool check_all; /* as in struct revision_change */
 	struct upstream_trial *trial;
 	enum check_state state;
-	char cause[CAUSE_MAX];
+	bool is_invalid;   /* see check_documents() */
+	json_t *obstacles; /* array of texts, without those of the trial; owned; may be NULL */
 };
 
 /* What a coordinator knows about the check of another member. */
@@ -134,7 +141,8 @@ struct change {
 	struct participant participants[PARTICIPANTS_MAX];
 	char progress[REVISION_PROGRESS_MAX]; /* the last text for on_progress */
 	json_t *checked;
-	json_t *unusable_grants; /* {WARNING: {NODE: true}} */
+	struct obstacles obstacles;
+	int64_t rejection_us; /* when it stops waiting for more obstacles; 0 before the first */
 	struct buf report;
 	size_t description_start; /* in report */
 	struct buf missed;        /* as in struct revision_change_result */
@@ -195,11 +203,26 @@ static struct policy choose_policy(const struct revision_change *request)
 
 /* --- Checks on each member ------------------------------------------------------------------- */
 
-static void fail_check(struct check *check, enum revision_part part, const char *cause)
+static void add_obstacle(struct check *check, const char *prefix, const char *cause)
 {
-	check->state = CHECK_FAILED;
-	(void)snprintf(check->cause, sizeof check->cause, "%s%s",
-	               part == REVISION_RULES ? "rules: " : "", cause);
+	char text[CAUSE_MAX];
+
+	(void)snprintf(text, sizeof text, "%s%s", prefix, cause);
+	if (check->obstacles == NULL)
+		check->obstacles = json_array();
+	(void)json_array_append_new(check->obstacles, json_text(text));
+}
+
+/* Return a new array of the texts of all obstacles so far. check may be NULL. */
+static json_t *list_obstacles(const struct check *check)
+{
+	json_t *texts = json_array();
+
+	if (check != NULL)
+		(void)json_array_extend(texts, check->obstacles);
+	if (check != NULL && check->trial != NULL)
+		(void)json_array_extend(texts, upstream_trial_failures(check->trial));
+	return texts;
 }
 
 /* Before the first revision, no entry has been accepted yet. */
@@ -214,52 +237,64 @@ static enum status check_arguments(struct gateway *gw, json_t *servers,
 	return upstream_check_new_arguments(gw->config.upstreams, servers, in_force, reason);
 }
 
-static void start_check(struct gateway *gw, struct check *check,
-                        json_t *const parts[REVISION_PARTS], bool with_trial)
+/* Returns false if the documents themselves are at fault, so that nothing must be started. */
+static bool check_documents(struct gateway *gw, struct check *check,
+                            json_t *const parts[REVISION_PARTS], bool with_trial)
 {
 	json_t *servers = parts[REVISION_SERVERS];
 	json_t *rules = parts[REVISION_RULES];
-	const char *sign_in_error = revision_check_sign_in(rules, gw->config.needs_sign_in_list);
 	struct access_rules *parsed = NULL;
 	char error[ACCESS_ERROR_MAX] = "out of memory";
 	char reason[UPSTREAM_REASON_MAX];
 
-	check->state = CHECK_PASSED;
 	if (rules != NULL && !json_is_null(rules) &&
-	    access_rules_parse(rules, &parsed, error) != ST_OK) {
-		fail_check(check, REVISION_RULES, error);
-	} else if (rules != NULL && with_trial && sign_in_error != NULL) {
-		fail_check(check, REVISION_RULES, sign_in_error);
-	} else if (servers != NULL && with_trial && upstream_document_needs_signing(servers) &&
-	           !upstream_set_can_sign(gw->config.upstreams)) {
-		fail_check(check, REVISION_SERVERS, IDENTITY_TOKEN_SETTINGS_MESSAGE);
-	} else if (servers != NULL && !with_trial &&
-	           upstream_document_check(servers, reason) != ST_OK) {
-		fail_check(check, REVISION_SERVERS, reason);
-	} else if (check_arguments(gw, servers, reason) != ST_OK) {
-		fail_check(check, REVISION_SERVERS, reason);
-	} else if (servers != NULL && with_trial && !sealing_is_available(gw)) {
-		fail_check(check, REVISION_SERVERS,
-		           "cannot decrypt servers: check secrets_key_file");
-	} else if (servers != NULL && with_trial && gw->config.upstreams != NULL) {
-		check->state = CHECK_RUNNING;
-		check->trial = check->check_all
-		                   ? upstream_trial_start_all(gw->config.upstreams, servers)
-		                   : upstream_trial_start(gw->config.upstreams, servers);
-	}
+	    access_rules_parse(rules, &parsed, error) != ST_OK)
+		add_obstacle(check, "rules: ", error);
 	access_rules_free(parsed);
+	if ((servers != NULL && !with_trial && upstream_document_check(servers, reason) != ST_OK) ||
+	    check_arguments(gw, servers, reason) != ST_OK)
+		add_obstacle(check, "", reason);
+	return check->obstacles == NULL;
+}
+
+static void check_settings(struct gateway *gw, struct check *check,
+                           json_t *const parts[REVISION_PARTS])
+{
+	json_auto_t *lacking = revision_check_settings(
+	    parts[REVISION_SERVERS], parts[REVISION_RULES],
+	    upstream_set_can_sign(gw->config.upstreams), gw->config.needs_sign_in_list);
+
+	for (size_t i = 0; i < json_array_size(lacking); i++)
+		add_obstacle(check, "", json_string_value(json_array_get(lacking, i)));
+	if (parts[REVISION_SERVERS] != NULL && !sealing_is_available(gw))
+		add_obstacle(check, "", "cannot decrypt servers: check secrets_key_file");
 }
 
 static void update_check(struct check *check)
 {
-	char reason[UPSTREAM_REASON_MAX];
-	const enum status st =
-	    check->state == CHECK_RUNNING ? upstream_trial_poll(check->trial, reason) : ST_AGAIN;
+	const enum status st = check->trial == NULL ? ST_OK : upstream_trial_poll(check->trial);
 
-	if (st == ST_OK)
+	if (st == ST_AGAIN)
+		check->state = CHECK_RUNNING;
+	else if (st == ST_OK && check->obstacles == NULL)
 		check->state = CHECK_PASSED;
-	else if (st != ST_AGAIN)
-		fail_check(check, REVISION_SERVERS, reason);
+	else
+		check->state = CHECK_FAILED;
+}
+
+static void start_check(struct gateway *gw, struct check *check,
+                        json_t *const parts[REVISION_PARTS], bool with_trial)
+{
+	json_t *servers = parts[REVISION_SERVERS];
+
+	check->is_invalid = !check_documents(gw, check, parts, with_trial);
+	if (with_trial)
+		check_settings(gw, check, parts);
+	if (with_trial && !check->is_invalid && servers != NULL && gw->config.upstreams != NULL)
+		check->trial = check->check_all
+		                   ? upstream_trial_start_all(gw->config.upstreams, servers)
+		                   : upstream_trial_start(gw->config.upstreams, servers);
+	update_check(check);
 }
 
 /* Store what a check is waiting for in ret, or "" if nothing. check may be NULL. */
@@ -291,7 +326,25 @@ static void end_check(struct check *check)
 		return;
 	queue_remove(&check->link);
 	upstream_trial_close(check->trial);
+	json_decref(check->obstacles);
 	free(check);
+}
+
+/* check is NULL while the documents are missing. */
+static void send_state(struct gateway *gw, uint64_t to, json_int_t id, const struct check *check)
+{
+	json_t *obstacles = list_obstacles(check);
+	const char *cause = json_string_value(json_array_get(obstacles, 0));
+	const enum check_state state = check == NULL ? CHECK_MISSING : check->state;
+	json_t *grants = check == NULL ? NULL : upstream_trial_unusable_grants(check->trial);
+	char progress[REVISION_PROGRESS_MAX];
+
+	describe_progress(gw, check, progress);
+	send_message(gw, to,
+	             json_pack("{s:s, s:I, s:s, s:i, s:s, s:o, s:o, s:O*}", "type", "state", "id",
+	                       id, "node", node_name(gw), "state", (int)state, "cause",
+	                       cause == NULL ? "" : cause, "obstacles", obstacles, "progress",
+	                       json_text(progress), "missing_paths", grants));
 }
 
 static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json_t *message)
@@ -299,7 +352,6 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 	json_t *const parts[] = {json_object_get(message, "servers"),
 	                         json_object_get(message, "rules")};
 	struct check *check = find_check(gw, from, id);
-	char progress[REVISION_PROGRESS_MAX];
 
 	/* A node that lags would misjudge which upstreams have changed. */
 	if ((json_int_t)revision_current(gw).number < json_get_int(message, "base"))
@@ -313,23 +365,15 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 		if (json_get_bool(message, "rules_omitted") &&
 		    json_is_null(parts[REVISION_RULES]) && access_has_rules(gw) &&
 		    !revision_withholds_files(gw))
-			fail_check(check, REVISION_RULES,
-			           "it would lose its own: add --rules FILE or --no-rules");
-		else
-			start_check(gw, check, parts, true);
+			add_obstacle(check, "rules: ",
+			             "it would lose its own: add --rules FILE or --no-rules");
+		start_check(gw, check, parts, true);
 	}
 	if (check != NULL) {
 		check->polled_us = frontend_now_us(gw->frontend);
 		update_check(check);
 	}
-	describe_progress(gw, check, progress);
-	send_message(
-	    gw, from,
-	    json_pack("{s:s, s:I, s:s, s:i, s:o, s:o, s:O*}", "type", "state", "id", id, "node",
-	              node_name(gw), "state", check == NULL ? CHECK_MISSING : (int)check->state,
-	              "cause", json_text(check == NULL ? "" : check->cause), "progress",
-	              json_text(progress), "missing_paths",
-	              check == NULL ? NULL : upstream_trial_unusable_grants(check->trial)));
+	send_state(gw, from, id, check);
 }
 
 /* --- The end of a change --------------------------------------------------------------------- */
@@ -394,7 +438,8 @@ static void finish(struct change *change)
 		json_decref(change->proposed[part]);
 	}
 	json_decref(change->checked);
-	json_decref(change->unusable_grants);
+	json_decref(change->local.obstacles);
+	obstacles_close(&change->obstacles);
 	buf_close(&change->report);
 	buf_close(&change->missed);
 	free(change);
@@ -664,50 +709,12 @@ static void on_committed(void *arg, enum status st, uint64_t number)
 	finish_ended_changes(change->gw);
 }
 
-static void record_unusable_grants(struct change *change, const char *node, json_t *by_upstream)
-{
-	const char *name;
-	json_t *problem;
-
-	json_object_foreach (by_upstream, name, problem) {
-		char warning[CAUSE_MAX];
-
-		(void)snprintf(warning, sizeof warning, "upstream \"%s\": %s", name,
-		               json_is_string(problem) ? json_string_value(problem) : "");
-		if (json_object_get(change->unusable_grants, warning) == NULL)
-			(void)json_object_set_new(change->unusable_grants, warning, json_object());
-		(void)json_object_set_new(json_object_get(change->unusable_grants, warning), node,
-		                          json_true());
-	}
-}
-
-static void describe_unusable_grants(struct change *change)
-{
-	const char *warning;
-	json_t *nodes;
-
-	record_unusable_grants(change, node_name(change->gw),
-	                       upstream_trial_unusable_grants(change->local.trial));
-	json_object_foreach (change->unusable_grants, warning, nodes) {
-		const char *separator = " (on ";
-		const char *node;
-		json_t *unused;
-
-		buf_printf(&change->report, "warning: %s", warning);
-		json_object_foreach (nodes, node, unused) {
-			buf_printf(&change->report, "%s%s", separator, node);
-			separator = ", ";
-		}
-		buf_printf(&change->report, ")\n");
-	}
-}
-
 static void describe_change(struct change *change, const struct buf *preview)
 {
 	json_t *servers = change->proposed[REVISION_SERVERS];
 	json_t *replaced = change->replaced[REVISION_SERVERS];
 
-	describe_unusable_grants(change);
+	obstacles_describe_grants(&change->obstacles, &change->report);
 	if (is_rollback(change))
 		buf_printf(&change->report, "rollback from revision %" PRIu64 " to %" PRIu64 "\n",
 		           change->base, change->request.target);
@@ -945,12 +952,12 @@ static struct participant *get_participant(struct change *change, uint64_t proce
 	return NULL;
 }
 
-/* Returns whether all other members that can be reached now have passed. */
+/* Returns whether all other members that can be reached now have finished their checks. */
 static bool poll_members(struct change *change)
 {
 	const int64_t now_us = frontend_now_us(change->gw->frontend);
 	uint64_t peers[MEMBERS_MAX];
-	bool passed = true;
+	bool have_finished = true;
 
 	for (size_t n = frontend_peer_list(change->gw->frontend, peers, MEMBERS_MAX); n > 0; n--) {
 		struct participant *p = get_participant(change, peers[n - 1]);
@@ -970,9 +977,11 @@ static bool poll_members(struct change *change)
 				                      change->proposed[part]);
 		}
 		send_message(change->gw, p->process, poll);
-		passed = passed && (p->state == CHECK_PASSED || now_us - p->heard_us > SILENCE_US);
+		if (p->state != CHECK_PASSED && p->state != CHECK_FAILED &&
+		    now_us - p->heard_us <= SILENCE_US)
+			have_finished = false;
 	}
-	return passed;
+	return have_finished;
 }
 
 static void report_progress(struct change *change)
@@ -1044,30 +1053,70 @@ static bool check_commas(struct change *change)
 	       fail(change, CHANGE_REJECTED, "rules: %s", error);
 }
 
+static void record_obstacles(struct change *change, const char *node, const json_t *texts,
+                             json_t *unusable_grants)
+{
+	obstacles_record(&change->obstacles, node, texts, unusable_grants);
+	if (change->obstacles.errors != NULL && change->rejection_us == 0)
+		change->rejection_us = frontend_now_us(change->gw->frontend) + COLLECTION_US;
+}
+
+static void reject_for_obstacles(struct change *change, bool has_finished)
+{
+	AUTO_BUF first = buf_with_limit(SIZE_MAX);
+
+	obstacles_describe_errors(&change->obstacles, &first, &change->missed);
+	obstacles_describe_grants(&change->obstacles, &change->missed);
+	if (!has_finished && change->progress[0] != '\0') {
+		buf_printf(&change->missed, "warning: there may be more, because ");
+		printable_text(&change->missed, change->progress);
+		buf_printf(&change->missed, "\n");
+	}
+	(void)snprintf(change->error, sizeof change->error, "%s",
+	               buf_text(&first) == NULL ? "out of memory" : buf_text(&first));
+	end_change(change, CHANGE_REJECTED);
+}
+
+static void advance_local_check(struct change *change)
+{
+	struct check *local = &change->local;
+	json_auto_t *texts = NULL;
+
+	if (local->state == CHECK_MISSING)
+		start_local_check(change);
+	else if (local->state == CHECK_RUNNING)
+		update_check(local);
+	else
+		return;
+	if (local->state == CHECK_PASSED)
+		buf_printf(&change->report, "%s", upstream_trial_warnings(local->trial));
+	texts = list_obstacles(local);
+	record_obstacles(change, node_name(change->gw), texts,
+	                 upstream_trial_unusable_grants(local->trial));
+}
+
 static void advance_checks(struct change *change)
 {
-	if (change->local.state == CHECK_MISSING) {
-		if (!check_sizes(change) || !check_commas(change) || !check_spaces(change) ||
-		    !check_exposure(change))
-			return;
-		start_local_check(change);
-	}
-	if (change->local.state == CHECK_RUNNING) {
-		update_check(&change->local);
-		if (change->local.state == CHECK_PASSED)
-			buf_printf(&change->report, "%s",
-			           upstream_trial_warnings(change->local.trial));
-	}
-	if (change->local.state == CHECK_FAILED)
-		fail(change, CHANGE_REJECTED, "%s", change->local.cause);
-	else if (!change->policy.runs_trials ||
-	         (poll_members(change) && change->local.state == CHECK_PASSED))
+	bool has_finished;
+
+	if (change->local.state == CHECK_MISSING &&
+	    (!check_sizes(change) || !check_commas(change) || !check_spaces(change) ||
+	     !check_exposure(change)))
+		return;
+	advance_local_check(change);
+	has_finished =
+	    !change->policy.runs_trials || change->local.is_invalid || poll_members(change);
+	has_finished = has_finished && change->local.state != CHECK_RUNNING;
+	if (!has_finished)
+		report_progress(change);
+	if (change->rejection_us != 0 &&
+	    (has_finished || frontend_now_us(change->gw->frontend) > change->rejection_us))
+		reject_for_obstacles(change, has_finished);
+	else if (has_finished)
 		start_review(change);
 	else if (is_overdue(change))
 		fail(change, CHANGE_UNAVAILABLE, "the members' checks took over %d s",
 		     REVISION_CHANGE_TIMEOUT_S);
-	else
-		report_progress(change);
 }
 
 static void on_confirmed(void *arg, enum status st, uint64_t number)
@@ -1127,6 +1176,7 @@ static void on_state(struct change *change, uint64_t from, json_t *message)
 {
 	struct participant *p = get_participant(change, from);
 	const char *node;
+	json_auto_t *texts = json_incref(json_object_get(message, "obstacles"));
 	const char *cause;
 	int state;
 
@@ -1136,13 +1186,15 @@ static void on_state(struct change *change, uint64_t from, json_t *message)
 	p->heard_us = frontend_now_us(change->gw->frontend);
 	p->state = (enum check_state)state;
 	(void)snprintf(p->progress, sizeof p->progress, "%s", json_get_str(message, "progress"));
-	record_unusable_grants(change, node, json_object_get(message, "missing_paths"));
+	if (state == CHECK_FAILED && json_string_value(json_array_get(texts, 0)) == NULL) {
+		json_decref(texts);
+		texts = json_pack("[s]", cause);
+	}
+	record_obstacles(change, node, texts, json_object_get(message, "missing_paths"));
 	if (state == CHECK_PASSED)
 		(void)json_object_set_new(change->checked, node, json_true());
-	if (state == CHECK_FAILED) {
-		(void)snprintf(change->error, sizeof change->error, "%s: %s", node, cause);
-		end_change(change, CHANGE_REJECTED);
-	}
+	if (change->phase == PHASE_REVIEW && change->rejection_us != 0) /* it had been left out */
+		reject_for_obstacles(change, true);
 }
 
 /* --- Interface ------------------------------------------------------------------------------- */
@@ -1155,7 +1207,6 @@ void revision_change_start(struct gateway *gw, const struct revision_change *req
 	*change = (struct change){
 	    .gw = gw, .request = *request, .done = done, .arg = arg, .checked = json_object()};
 	change->policy = choose_policy(request);
-	change->unusable_grants = json_object();
 	change->local.id = ++gw->revision_changes->last_id;
 	change->local.check_all = request->check_all;
 	change->deadline_us = frontend_now_us(gw->frontend) + REVISION_CHANGE_TIMEOUT_S * 1000000LL;

@@ -84,7 +84,7 @@ struct revision_change_result {
 	const char *report;    /* lines with the differences and warnings */
 	const json_t *checked; /* its keys are the names of the nodes that have accepted it */
 	uint64_t fingerprint;  /* of what the node serves if there is no revision; otherwise 0 */
-	const char *missed;    /* lines with the changes that an outdated document lacks, or "" */
+	const char *missed;    /* lines that follow error: other obstacles, or missed changes */
 };
 
 /* Receives the result of revision_change_start(). */

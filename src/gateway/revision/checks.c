@@ -9,6 +9,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/layout.h"
+#include "upstream/signed_identity.h"
 
 json_t *revision_server_names(json_t *servers)
 {
@@ -47,6 +48,19 @@ const char *revision_check_sign_in(const json_t *rules, bool needs_sign_in_list)
 	return needs_sign_in_list && json_object_get(rules, "signIn") == NULL
 	           ? "add \"signIn\", because oidc_allow is not set"
 	           : NULL;
+}
+
+json_t *revision_check_settings(json_t *servers, const json_t *rules, bool can_sign,
+                                bool needs_sign_in_list)
+{
+	const char *sign_in_error = revision_check_sign_in(rules, needs_sign_in_list);
+	json_t *texts = json_array();
+
+	if (rules != NULL && sign_in_error != NULL)
+		(void)json_array_append_new(texts, json_sprintf("rules: %s", sign_in_error));
+	if (!can_sign && upstream_document_needs_signing(servers))
+		(void)json_array_append_new(texts, json_string(IDENTITY_TOKEN_SETTINGS_MESSAGE));
+	return texts;
 }
 
 static bool matches_server(const json_t *names, const char *pattern)

@@ -22,6 +22,11 @@ CHECKED enum status revision_check_size(enum revision_part part, const json_t *d
 /* Return a static message if the rules lack a "signIn" that the node needs, or else NULL. */
 const char *revision_check_sign_in(const json_t *rules, bool needs_sign_in_list);
 
+/* Return a new array with a text for each setting that a node lacks for these documents, either of
+ * which may be NULL. can_sign is whether it can create identity tokens. */
+json_t *revision_check_settings(json_t *servers, const json_t *rules, bool can_sign,
+                                bool needs_sign_in_list);
+
 /* Return a new array of warnings about valid rules, each as "PROBLEM" or "PROBLEM; FIX". servers is
  * NULL if they are not known. */
 json_t *revision_check_rules(const json_t *rules, json_t *servers);

@@ -266,6 +266,17 @@ enum status revision_import(struct bytes_view exported, const struct keyring *ke
 	return st;
 }
 
+struct bytes_view revision_exported_sealed_servers(struct bytes_view exported)
+{
+	struct cursor in = cursor_of(exported.at, exported.len);
+	struct bytes_view field;
+	json_auto_t *head = read_field(&in, &field) ? json_parse(field) : NULL;
+	char name[KEY_SIZE];
+	const json_t *stored = find_part(head, newest_entry(head), REVISION_SERVERS, name);
+
+	return json_get_bool(stored, "sealed") && read_field(&in, &field) ? field : text_view("");
+}
+
 uint32_t revision_exported_state_version(struct bytes_view exported)
 {
 	struct cursor in = cursor_of(exported.at, exported.len);

@@ -107,6 +107,10 @@ CHECKED enum status revision_export(const struct store *state, struct buf *ret);
 CHECKED enum status revision_import(struct bytes_view exported, const struct keyring *keyring,
                                     uint64_t *ret_number, json_t *ret_parts[REVISION_PARTS]);
 
+/* Return the servers in the result of revision_export() if they are encrypted, borrowed, or else
+ * nothing. They start with the ID of their key. */
+struct bytes_view revision_exported_sealed_servers(struct bytes_view exported);
+
 /* Return the cluster's state version from the result of revision_export(), or STATE_VERSION_NONE if
  * that is malformed. Any thread may call it. */
 uint32_t revision_exported_state_version(struct bytes_view exported);

@@ -108,17 +108,24 @@ static int execute_program(const struct spawn *spawn)
 	return was_denied ? EACCES : errno;
 }
 
-#define NOT_IN_PATH "no such program in this node's PATH"
-
-static const char *describe_missing_program(const char *program)
+const char *subprocess_install_advice(const char *program)
 {
-	if (strchr(program, '/') != NULL)
-		return "the program or its interpreter does not exist";
 	if (strcmp(program, "npx") == 0)
-		return NOT_IN_PATH "; install Node.js and npm, for example with `apt install npm`";
+		return "install Node.js and npm, for example with `apt install npm`";
 	if (strcmp(program, "uvx") == 0)
-		return NOT_IN_PATH "; install uv, for example with `pipx install uv`";
-	return NOT_IN_PATH;
+		return "install uv, for example with `pipx install uv`";
+	return NULL;
+}
+
+static void describe_missing_program(struct spawn *spawn)
+{
+	const char *advice = subprocess_install_advice(spawn->argv[0]);
+	const char *cause = strchr(spawn->argv[0], '/') != NULL
+	                        ? "the program or its interpreter does not exist"
+	                        : SUBPROCESS_NOT_IN_PATH;
+
+	(void)snprintf(spawn->errmsg, sizeof spawn->errmsg, "%s%s%s", cause,
+	               advice != NULL ? "; " : "", advice != NULL ? advice : "");
 }
 
 /* Returns only after a failure. It must not share the stack frame of the caller of vfork(). */
@@ -134,8 +141,7 @@ __attribute__((noinline)) static void run_child(struct spawn *spawn)
 	} else {
 		set_error(spawn, "cannot execute", execute_program(spawn));
 		if (spawn->error == ENOENT)
-			(void)snprintf(spawn->errmsg, sizeof spawn->errmsg, "%s",
-			               describe_missing_program(spawn->argv[0]));
+			describe_missing_program(spawn);
 	}
 	(void)!write(STDERR_FILENO, spawn->errmsg, strlen(spawn->errmsg));
 }

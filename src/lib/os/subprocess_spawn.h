@@ -17,4 +17,10 @@ enum {
 CHECKED int subprocess_spawn(const struct subprocess_config *config, const int child_fds[STDIO_FDS],
                              pid_t *ret, char errmsg[SUBPROCESS_ERRMSG_MAX]);
 
+/* Why a command without a slash cannot be executed. */
+#define SUBPROCESS_NOT_IN_PATH "no such program in this node's PATH"
+
+/* Return static advice on how to install a well-known program, or NULL for any other. */
+const char *subprocess_install_advice(const char *program);
+
 #endif

@@ -7,6 +7,7 @@
 #include "lib/base/printable.h"
 #include "node/node_internal.h"
 #include "node/status/service_view.h"
+#include "upstream/upstream.h"
 
 enum {
 	CHECK_INTERVAL_US = 100000,
@@ -15,6 +16,7 @@ enum {
 	SLOW_START_US = 60000000,    /* after this, an upstream that is starting raises the alarm */
 	PROBE_INTERVAL_US = 10000000,
 	FILES_WAIT_US = 10000000, /* after this, a node that awaits its files raises the alarm */
+	CAUSES_MAX = 800, /* bytes of the message, which leaves room for its last sentences */
 };
 
 static const char *const descriptions[PREREQUISITES] = {
@@ -62,23 +64,85 @@ static size_t collect_peers(const struct node *node, const json_t *views, bool m
 	return n;
 }
 
-static void describe(struct rollout_watch *watch, const struct rollout_verdict *verdict)
+/* Append a sentence to the message, or only count it in *n_omitted if there is no room. */
+static void add_cause(struct rollout_watch *watch, const char *subject, const char *cause,
+                      size_t *n_omitted)
 {
-	const struct upstream_stats *upstream = verdict->upstream;
-	AUTO_BUF error = buf_with_limit(SIZE_MAX);
+	const size_t len = strlen(watch->message);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	watch->message[0] = '\0';
+	buf_printf(&text, "%s", subject);
+	printable_text(&text, cause);
+	if (buf_text(&text) == NULL)
+		return;
+	if (len == 0 || len + text.len < CAUSES_MAX)
+		(void)snprintf(watch->message + len, CAUSES_MAX - len, "%s", buf_text(&text));
+	else
+		++*n_omitted;
+}
+
+/* Add the upstreams that fail here, apart from the one that the message already has, and end it. */
+static void finish_message(struct node *n, const struct upstream_stats *named, size_t n_omitted,
+                           const char *advice)
+{
+	struct rollout_watch *watch = &n->rollout;
+	char subject[128];
+	size_t len;
+
+	for (size_t i = 0; watch->has_stats && i < n->n_upstreams; i++) {
+		const struct upstream_stats *upstream = &n->upstream_stats[i];
+
+		if (upstream == named || upstream->check != UPSTREAM_CHECK_FAILED ||
+		    upstream_is_listed(n->config->upstreams_optional, upstream->name))
+			continue;
+		(void)snprintf(subject, sizeof subject, ". Upstream %.64s: ", upstream->name);
+		add_cause(watch, subject, upstream->check_error, &n_omitted);
+	}
+	subject[0] = '\0';
+	if (n_omitted > 0)
+		(void)snprintf(subject, sizeof subject,
+		               ". `erlmcp-admin doctor` on this node shows %zu more", n_omitted);
+	len = strlen(watch->message);
+	(void)snprintf(watch->message + len, sizeof watch->message - len, "%s%s", subject, advice);
+}
+
+static void describe_upstreams(struct node *n, const struct rollout_verdict *verdict)
+{
+	const bool is_held = verdict->state == ROLLOUT_HELD;
+	size_t n_omitted = 0;
+	char subject[256];
+
+	n->rollout.message[0] = '\0';
 	if (verdict->state < ROLLOUT_STARTING)
 		return;
-	printable_text(&error, verdict->state == ROLLOUT_HELD ? upstream->check_error
-	                                                      : "it is still starting");
-	(void)snprintf(watch->message, sizeof watch->message,
-	               "upstream %.64s works on %.80s, but not on this node: %.180s. %s",
-	               upstream->name, verdict->peer,
-	               buf_text(&error) == NULL ? "" : buf_text(&error),
-	               verdict->state == ROLLOUT_HELD
-	                   ? "Correct this node's image or environment, or roll back (RB-011)"
-	                   : "See `erlmcp-admin logs`");
+	(void)snprintf(subject, sizeof subject,
+	               "upstream %.64s works on %.80s, but not on this node: ",
+	               verdict->upstream->name, verdict->peer);
+	add_cause(&n->rollout, subject,
+	          is_held ? verdict->upstream->check_error : "it is still starting", &n_omitted);
+	finish_message(n, verdict->upstream, n_omitted,
+	               is_held ? ". Correct this node's image or environment, or roll back (RB-011)"
+	                       : ". See `erlmcp-admin logs`");
+}
+
+static void describe_prerequisites(struct node *n, const struct rollout_verdict *verdict)
+{
+	struct rollout_watch *watch = &n->rollout;
+	size_t n_omitted = 0;
+	char subject[256];
+
+	(void)snprintf(subject, sizeof subject, "%.40s on %.80s, but not on this node: ",
+	               descriptions[verdict->prerequisite], verdict->peer);
+	add_cause(watch, subject, watch->prerequisites.problems[verdict->prerequisite], &n_omitted);
+	for (enum prerequisite i = verdict->prerequisite + 1; i < PREREQUISITES; i++) {
+		const char *problem = watch->prerequisites.problems[i];
+
+		/* Both prerequisites of the key can have the same problem. */
+		if (problem[0] != '\0' &&
+		    strcmp(problem, watch->prerequisites.problems[i - 1]) != 0)
+			add_cause(watch, ". Also, ", problem, &n_omitted);
+	}
+	finish_message(n, NULL, n_omitted, "");
 }
 
 static bool has_passed(const struct rollout_watch *watch)
@@ -106,10 +170,7 @@ static void check_prerequisites(struct node *n, int64_t now_us)
 	watch->held = verdict.state == ROLLOUT_HELD;
 	watch->message[0] = '\0';
 	if (watch->held)
-		(void)snprintf(watch->message, sizeof watch->message,
-		               "%.40s on %.80s, but not on this node: %.239s",
-		               descriptions[verdict.prerequisite], verdict.peer,
-		               watch->prerequisites.problems[verdict.prerequisite]);
+		describe_prerequisites(n, &verdict);
 	node_set_alarm(n, ALARM_HELD_BACK, watch->held ? watch->message : NULL);
 }
 
@@ -150,7 +211,7 @@ static void check_upstreams(struct node *n, int64_t now_us)
 	verdict =
 	    rollout_check(watch->unverified, n->upstream_stats, n->n_upstreams, peers, n_peers);
 	watch->state = verdict.state;
-	describe(watch, &verdict);
+	describe_upstreams(n, &verdict);
 	watch->alarm = verdict.state == ROLLOUT_HELD ||
 	               (verdict.state == ROLLOUT_STARTING &&
 	                (watch->alarm || now_us - watch->began_us >= SLOW_START_US));

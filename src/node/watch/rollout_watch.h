@@ -25,7 +25,7 @@ struct rollout_watch {
 	int64_t began_us;         /* time of the first check */
 	int64_t checked_us;       /* time of the latest one */
 	bool alarm;               /* ALARM_UPSTREAM_MISSING is raised */
-	char message[440];        /* the cause and the fix, or "" */
+	char message[940];        /* the causes and their fixes, or "" */
 };
 
 /* Compare the node with its peers if that is due. Call on every loop iteration. now_us is monotonic

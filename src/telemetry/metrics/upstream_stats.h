@@ -96,7 +96,7 @@ struct upstream_stats {
 	char last_error[256];    /* empty if the upstream has never failed */
 	bool is_skipped;         /* its entry is invalid on this node */
 	enum upstream_check check;
-	char check_error[256]; /* why the check failed; never quotes a client's instance */
+	char check_error[512]; /* why the check failed; never quotes a client's instance */
 	char last_stderr[256]; /* most recent output on standard error */
 	char oauth_error[768]; /* why tokens cannot be obtained for it, or empty */
 	char last_denial[256]; /* what the sandbox denied most recently, or empty */

@@ -43,6 +43,7 @@ void upstream_config_free(struct upstream_config *config)
 	json_decref(config->user_templates);
 	json_decref(config->discovery_values);
 	json_decref(config->sandbox);
+	json_decref(config->absent_grants);
 	json_decref(config->login);
 	if (config->policy != NULL) {
 		free(config->policy->url);

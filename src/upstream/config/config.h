@@ -99,6 +99,10 @@ struct upstream_config {
 	json_t *fixed_secrets;    /* elsewhere */
 	bool needs_restart;       /* the next reload restarts it, even if its entry is the same */
 
+	/* See upstream/repair.h. */
+	json_t *absent_grants; /* from grants_find_absent(); NULL until they have been looked for */
+	bool has_unmet_need;   /* needs_check_host() failed the last time */
+
 	struct upstream_policy *policy; /* NULL if the entry has none */
 
 	/* For stdio. */

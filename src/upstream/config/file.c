@@ -13,7 +13,9 @@
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/needs.h"
 #include "upstream/config/pins.h"
+#include "upstream/config/sandbox.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/config/variables.h"
@@ -89,27 +91,52 @@ enum status upstream_file_load(struct upstream_file *file, char reason[UPSTREAM_
 	return ST_INVALID;
 }
 
+/* Return a new value for upstream_file.skipped. It has the first mistake of an invalid entry, or
+ * else all that the node lacks. */
+static json_t *describe_skip(const struct upstream_config *config, struct error_list *errors)
+{
+	char text[UPSTREAM_REASON_MAX];
+	const enum status st = error_list_format(errors, NULL, text, sizeof text);
+	AUTO_BUF all = buf_with_limit(SIZE_MAX);
+
+	if (st != ST_NOT_FOUND)
+		return json_pack("[i, o]", (int)st, json_text(text));
+	needs_check_host(config, 1, errors);
+	for (size_t i = 0; i < errors->n && all.len < UPSTREAM_REASON_MAX; i++) {
+		error_format(&errors->items[i], ERROR_FOR_OPERATOR, text, sizeof text);
+		buf_printf(&all, "%s%s", i == 0 ? "" : ". Also, ", text);
+	}
+	return json_pack("[i, o]", (int)st,
+	                 json_text(buf_text(&all) == NULL ? "" : buf_text(&all)));
+}
+
+/* Store the entry's settings in *ret. Returns NULL if they are usable, or else describe_skip(). */
+static json_t *read_entry(const struct upstream_file *file, const char *name, json_t *entry,
+                          struct upstream_config **ret)
+{
+	AUTO_ERROR_LIST errors = {0};
+	AUTO_ERROR_LIST exposure = {0};
+
+	*ret = upstream_config_parse(file, name, entry, &errors);
+	if (errors.n == 0 && file->refuses_exposure &&
+	    arguments_check_exposure(*ret, 0, &exposure) == SECRET_RECOGNIZED)
+		error_add_all(&errors, NULL, &exposure);
+	return errors.n == 0 ? NULL : describe_skip(*ret, &errors);
+}
+
 /* Returns false if out of memory. */
 static bool add_entry(struct upstream_file *file, const char *name, json_t *entry)
 {
-	AUTO_ERROR_LIST errors = {0};
-	struct upstream_config *config = upstream_config_parse(file, name, entry, &errors);
-	char cause[UPSTREAM_REASON_MAX];
-	AUTO_ERROR_LIST exposure = {0};
-	enum status st;
+	struct upstream_config *config;
+	json_auto_t *skip = read_entry(file, name, entry, &config);
 
-	if (errors.n == 0 && file->refuses_exposure &&
-	    arguments_check_exposure(config, 0, &exposure) == SECRET_RECOGNIZED)
-		error_add_all(&errors, NULL, &exposure);
-	st = error_list_format(&errors, NULL, cause, sizeof cause);
-	if (st == ST_OK) {
+	if (skip == NULL) {
 		queue_push(&file->configs, &config->link);
 		return true;
 	}
 	upstream_config_free(config);
-	(void)json_object_set_new(file->skipped, name,
-	                          json_pack("[i, o]", (int)st, json_text(cause)));
-	return st != ST_NOMEM;
+	(void)json_object_set(file->skipped, name, skip);
+	return skipped_status(skip) != ST_NOMEM;
 }
 
 enum status upstream_file_parse(struct upstream_file *file, char reason[UPSTREAM_REASON_MAX])
@@ -179,6 +206,56 @@ static bool awaits_secrets(const struct upstream_file *file, const char *name)
 
 	return file->set->options.shared_secrets == NULL &&
 	       secret_text_may_occur(entry, "${secret:");
+}
+
+static bool has_untrusted_file(const struct upstream_config *config)
+{
+	json_t *const groups[] = {config->files.credentials, config->files.settings,
+	                          config->files.env_files};
+	const char *path;
+	json_t *contents;
+
+	for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+		json_object_foreach (groups[i], path, contents) {
+			json_auto_t *absolute = upstream_absolute_path(config->file, path);
+			const bool was_read =
+			    json_is_string(contents) || json_object_size(contents) > 0;
+
+			if (was_read && upstream_check_reload(config->file->set,
+			                                      json_string_value(absolute)) != NULL)
+				return true;
+		}
+	}
+	return false;
+}
+
+static bool is_entry_repaired(const struct upstream_file *file, const char *name,
+                              const json_t *skip)
+{
+	json_t *entry = json_object_get(upstream_config_entries(file->json), name);
+	struct upstream_config *config;
+	json_auto_t *outcome = read_entry(file, name, entry, &config);
+	const bool is_repaired = json_equal(outcome, skip) != 1 && !has_untrusted_file(config);
+
+	upstream_config_free(config);
+	return is_repaired;
+}
+
+bool upstream_file_is_repaired(struct upstream_file *file)
+{
+	AUTO_ERROR_LIST logged_before = {0};
+	bool is_repaired = false;
+	const char *name;
+	json_t *skip;
+
+	file->warnings = &logged_before;
+	json_object_foreach (file->skipped, name, skip) {
+		if (skipped_status(skip) != ST_REFUSED && !skipped_for_hang(skip) &&
+		    !awaits_secrets(file, name))
+			is_repaired = is_repaired || is_entry_repaired(file, name, skip);
+	}
+	file->warnings = NULL;
+	return is_repaired;
 }
 
 void upstream_file_log_skipped(const struct upstream_file *file)

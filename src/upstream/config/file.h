@@ -47,6 +47,10 @@ void upstream_file_assign(struct upstream_file *file, json_t *document);
 CHECKED enum status upstream_file_parse(struct upstream_file *file,
                                         char reason[UPSTREAM_REASON_MAX]);
 
+/* Return whether reading a skipped entry again has another outcome, because a file has been
+ * installed or corrected. One that a sandboxed process may have written does not count. */
+bool upstream_file_is_repaired(struct upstream_file *file);
+
 /* Return ST_INVALID, with the first cause in reason, if the parsed file yields no upstream and that
  * is the file's fault. Otherwise return ST_OK. */
 CHECKED enum status upstream_file_require_usable(const struct upstream_file *file,
@@ -65,11 +69,12 @@ static inline bool skipped_for_hang(const json_t *skip)
 }
 
 /* Return the code of upstream_config_parse() for such a value. A file that was not responding
- * counts as missing. */
+ * counts as missing, and so does a shared secret that is not known yet. */
 static inline enum status skipped_status(const json_t *skip)
 {
-	return skipped_for_hang(skip) ? ST_NOT_FOUND
-	                              : (enum status)json_integer_value(json_array_get(skip, 0));
+	const enum status st = (enum status)json_integer_value(json_array_get(skip, 0));
+
+	return st == ST_TIMEOUT || st == ST_AGAIN ? ST_NOT_FOUND : st;
 }
 
 /* Return the message, borrowed, for a value in upstream_file.skipped. */

@@ -251,6 +251,46 @@ json_t *grants_describe_unusable(const struct upstream_config *config)
 	return buf_text(&warning) == NULL ? NULL : json_text(buf_text(&warning));
 }
 
+static bool is_parent_listed(const struct upstream_config *config, const char *key,
+                             const char *path)
+{
+	const json_t *list = json_object_get(config->sandbox, key);
+
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		const char *entry = json_string_value(json_array_get(list, i));
+
+		if (is_within(path, entry, strlen(entry)) && !is_within(entry, path, strlen(path)))
+			return true;
+	}
+	return false;
+}
+
+static void add_absent(const struct upstream_config *config, const char *key, json_t *absent)
+{
+	json_t *grant;
+	size_t i;
+
+	json_array_foreach (json_object_get(config->sandbox, key), i, grant) {
+		const char *path = json_string_value(grant);
+		int error;
+
+		if (is_parent_listed(config, key, path) || is_parent_listed(config, "write", path))
+			continue;
+		error = path_io_access(path, F_OK);
+		if (error != 0 && error != ETIMEDOUT)
+			(void)json_array_append(absent, grant);
+	}
+}
+
+json_t *grants_find_absent(const struct upstream_config *config)
+{
+	json_t *absent = json_array();
+
+	add_absent(config, "read", absent);
+	add_absent(config, "write", absent);
+	return absent;
+}
+
 /* If the port is 0, which means unknown, a rule for any port of the host is enough. */
 static bool may_reach(const struct network_policy *policy, const union address *host, uint16_t port)
 {

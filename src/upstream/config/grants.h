@@ -32,6 +32,10 @@ void grants_check_replaceable(const struct upstream_config *config, const json_t
  * secrets. Returns NULL if there are none. Accesses the file system through lib/os/path_io.h. */
 json_t *grants_describe_unusable(const struct upstream_config *config);
 
+/* Return a new array of the paths in "read" and "write" that do not exist, except for those that a
+ * process could use through another grant once they do. Accesses the file system likewise. */
+json_t *grants_find_absent(const struct upstream_config *config);
+
 /* Return a granted directory, such as /dev/shm, in which programs put files that they take to be
  * private, or NULL. The string is static. Performs no I/O. */
 const char *grants_find_shared_scratch(const struct upstream_config *config);

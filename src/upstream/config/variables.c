@@ -322,7 +322,7 @@ static enum status explain_missing_secret(const struct upstream_config *config, 
 	const bool is_being_checked = config->file->warnings != NULL;
 
 	if (secrets == NULL && !is_being_checked) {
-		error_set(error, ST_REFUSED, "waiting for the cluster's secret %s", name);
+		error_set(error, ST_AGAIN, "waiting for the cluster's secret %s", name);
 	} else if (secrets == NULL) {
 		error_set(error, ST_AGAIN, "${secret:%s} is in the cluster, so it is not checked",
 		          name);

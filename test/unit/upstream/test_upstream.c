@@ -246,7 +246,8 @@ TEST(upstream_with_unset_variable_is_skipped)
 	    "2 a: skipping this upstream: environment variable is not set on this node: NOT_SET; "
 	    "set it and restart the node, or use ${secret:NAME}, which needs no restart\n"
 	    "2 b: skipping this upstream: ${input:no-key} has no value; set the environment "
-	    "variable INPUT_NO_KEY\n");
+	    "variable INPUT_NO_KEY. Also, x: no such program in this node's PATH; install it, or "
+	    "give its full path\n");
 	upstream_set_free(r.upstreams);
 }
 

@@ -40,8 +40,14 @@ enum {
 	PROBE_TIMEOUT_MS = 10000, /* longer than any check may take */
 };
 
+static bool is_need_of_a_server(const json_t *problem)
+{
+	return json_get_bool(problem, "unresolved") &&
+	       strcmp(json_get_str(problem, "setting"), "mcp_servers_file") == 0;
+}
+
 /* Returns true if the files have no errors. What is missing from this shell's environment may be
- * present in the node's, so that is only a warning. */
+ * present in the node's, so that is only a warning. report_needs() does this for the servers. */
 static bool report_file_errors(struct doctor *d)
 {
 	json_auto_t *problems = config_check_files(&d->cli->config.values, false);
@@ -52,7 +58,7 @@ static bool report_file_errors(struct doctor *d)
 	size_t i;
 
 	json_array_foreach (problems, i, problem) {
-		if (!config_problem_is_error(problem))
+		if (!config_problem_is_error(problem) || is_need_of_a_server(problem))
 			continue;
 		valid = false;
 		buf_reset(&b);
@@ -744,24 +750,37 @@ static void report_client_limits(struct doctor *d, const json_t *config)
 		              json_get_str(warning, "problem"));
 }
 
-static void report_unusable_grants(struct doctor *d)
+/* A running node looks for itself. Otherwise, only its servers file can be checked. */
+static json_t *find_needs(const struct doctor *d)
 {
-	const struct control_request request = {d->cli->config.values.data_dir, "missing-paths",
-	                                        NULL, 0, PROBE_TIMEOUT_MS};
+	const struct node_config *values = &d->cli->config.values;
+	const struct control_request request = {values->data_dir, "needs", NULL, 0,
+	                                        PROBE_TIMEOUT_MS};
 	AUTO_CONTROL_RESULT result = {0};
-	json_auto_t *warnings = NULL;
-	const char *upstream;
-	json_t *warning;
 
-	if (!d->node_up || control_call(&request, &result) != ST_OK || result.exit_code != CLI_OK)
-		return;
-	warnings = json_parse(buf_view(&result.out));
-	json_object_foreach (warnings, upstream, warning)
-		doctor_report(d, DOCTOR_WARNING,
-		              "grant a directory that exists on this host, such as one in /srv, "
-		              "and give it to the node's user with chown; files that a server "
-		              "writes need storage that all hosts share",
-		              "upstream %s: %s", upstream, json_string_value(warning));
+	if (d->node_up && control_call(&request, &result) == ST_OK && result.exit_code == CLI_OK)
+		return json_parse(buf_view(&result.out));
+	return values->http_port == 0 ? NULL : config_check_needs(values, NULL, NULL, NULL);
+}
+
+/* A stopped node may have other variables than this shell, and other servers than its file. */
+static void report_needs(struct doctor *d)
+{
+	json_auto_t *needs = find_needs(d);
+	const json_t *need;
+	size_t i;
+
+	json_array_foreach (needs, i, need) {
+		const bool is_failure = d->node_up && json_get_bool(need, "blocks");
+		AUTO_BUF problem = buf_with_limit(SIZE_MAX);
+
+		if (json_opt_str(need, "upstream") == NULL) /* report_file_errors() has it */
+			continue;
+		printable_text(&problem, json_get_str(need, "problem"));
+		doctor_report(d, is_failure ? DOCTOR_FAILURE : DOCTOR_WARNING,
+		              json_get_str(need, "fix"), "upstream %s: %s",
+		              json_get_str(need, "upstream"), buf_text(&problem));
+	}
 }
 
 void doctor_check_upstreams(struct doctor *d)
@@ -771,7 +790,7 @@ void doctor_check_upstreams(struct doctor *d)
 	size_t i;
 
 	report_client_limits(d, json_object_get(status, "upstream_config"));
-	report_unusable_grants(d);
+	report_needs(d);
 	json_array_foreach (json_object_get(status, "upstreams"), i, upstream) {
 		if (json_get_str(upstream, "oauth_error")[0] != '\0')
 			doctor_report(d, DOCTOR_WARNING, json_get_str(upstream, "oauth_error"),

@@ -62,12 +62,11 @@ static struct bytes_view sealed_in(const json_t *record)
 	return text_view(json_get_str(record, "sealed"));
 }
 
-/* Returns a new string, or NULL if this node cannot decrypt it. */
-static json_t *open_record(const char *name, const json_t *record)
+json_t *shared_secret_open(const struct keyring *keyring, const char *name, const json_t *record)
 {
 	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 
-	if (keyring_unseal(secrets_keyring(), BINDING(name), sealed_in(record), &plain) != ST_OK)
+	if (keyring_unseal(keyring, BINDING(name), sealed_in(record), &plain) != ST_OK)
 		return NULL;
 	return json_string(buf_text(&plain));
 }
@@ -79,7 +78,7 @@ json_t *shared_secrets_describe(void)
 	for (size_t i = 0; i < shared.mirror.n_rows; i++) {
 		char name[NAME_SIZE];
 		const json_t *record = record_at(i, name);
-		json_auto_t *value = open_record(name, record);
+		json_auto_t *value = shared_secret_open(secrets_keyring(), name, record);
 
 		(void)json_object_set_new(all, name,
 		                          json_pack("{s:I, s:b}", "updated_ms",
@@ -97,7 +96,7 @@ static json_t *open_all_rows(void)
 	for (size_t i = 0; i < shared.mirror.n_rows; i++) {
 		char name[NAME_SIZE];
 		const json_t *record = record_at(i, name);
-		json_t *value = open_record(name, record);
+		json_t *value = shared_secret_open(secrets_keyring(), name, record);
 
 		if (value == NULL)
 			value = json_incref(json_object_get(shared.values, name));
@@ -136,7 +135,7 @@ static void on_resealed(struct replica_request *reseal, const struct ipc_reply *
 /* The condition keeps a secret that was replaced or removed meanwhile from returning. */
 static void reseal_row(const char *name, const json_t *record, uint64_t revision)
 {
-	json_auto_t *value = open_record(name, record);
+	json_auto_t *value = shared_secret_open(secrets_keyring(), name, record);
 	AUTO_BUF row = buf_with_limit(SIZE_MAX);
 
 	if (value == NULL ||

@@ -12,10 +12,15 @@
 #include "lib/base/status.h"
 
 struct frontend;
+struct keyring;
 
 /* Append the value of the row for a secret to out. Returns a status of keyring_seal(). */
 CHECKED enum status shared_secret_encode(const char *name, const char *value, int64_t updated_ms,
                                          struct buf *out);
+
+/* Return the secret in a parsed row as a new string, or NULL if keyring, which may be NULL, cannot
+ * decrypt it. Any thread may call it. */
+json_t *shared_secret_open(const struct keyring *keyring, const char *name, const json_t *record);
 
 /* Return a new object that has, by name, an object for each stored secret: its "updated_ms", and
  * whether it is "readable" with this node's keys. */
