@@ -1,5 +1,5 @@
 # Style checks run as tests.
-foreach name : ['alloc', 'json', 'layers', 'paths', 'tables', 'words']
+foreach name : ['alloc', 'json', 'layers', 'manual', 'paths', 'tables', 'words']
   test(name, find_program('lint' / name + '.sh'), suite: 'structure')
 endforeach
 # `make lint` has those whose verdict depends on the version of a tool.
