@@ -14,7 +14,11 @@
  * no acknowledgment is overdue is stalled, not cut off. A node that is not serving keeps such a
  * link for STALL_GRACE_MS more. Otherwise, on slow disks, each voter's link would be closed before
  * its vote arrived, and no election would finish. A longer idle timeout would slow the healing of
- * every partition. */
+ * every partition, and storing votes asynchronously would need another interface to libraft.
+ *
+ * Acknowledgments are not authenticated, but forging them only keeps a fenced node running. A node
+ * whose quorum is suspended stays fenced, without shutting down, until its connection attempts have
+ * filled the peers' accept queues. */
 #include <string.h>
 
 #include "erlang/net/internal.h"

@@ -1,3 +1,6 @@
+/* A server's schema is untrusted, and can change at any time. Rules are therefore rejected only
+ * when they are applied. If a later change makes a rule ineffective, the rule stops granting that
+ * tool, and the node raises an alarm. */
 #include "gateway/access/tool_check.h"
 
 #include <stdio.h>

@@ -1,3 +1,5 @@
+/* Scrubbing the text instead would fail open, because no pattern recognizes a user's name or an
+ * upstream's output. */
 #include "cmd/admin/bug_report/allowlist.h"
 
 #include <stdio.h>
