@@ -1,29 +1,11 @@
 #include "upstream/config/shared_secret.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "upstream/config/layout.h"
-
-static size_t name_length(const char *text)
-{
-	size_t len = 0;
-
-	while (isalnum((unsigned char)text[len]) ||
-	       (len > 0 && text[len] != '\0' && strchr("_.-", text[len]) != NULL))
-		len++;
-	return len;
-}
-
-bool shared_secret_is_valid_name(const char *name)
-{
-	const size_t len = name_length(name);
-
-	return len > 0 && len <= SHARED_SECRET_NAME_MAX && name[len] == '\0';
-}
 
 static void add_user(json_t *users, const char *secret, const char *upstream)
 {

@@ -3,7 +3,9 @@
 #ifndef UPSTREAM_CONFIG_SHARED_SECRET_H
 #define UPSTREAM_CONFIG_SHARED_SECRET_H
 
+#include <ctype.h>
 #include <stdbool.h>
+#include <string.h>
 
 #include "lib/base/json.h"
 
@@ -16,7 +18,15 @@ enum { SHARED_SECRET_NAME_MAX = 64, SHARED_SECRET_VALUE_MAX = 32 * 1024 };
 	"digit"
 
 /* Return whether a secret may have this name. */
-bool shared_secret_is_valid_name(const char *name);
+static inline bool shared_secret_is_valid_name(const char *name)
+{
+	size_t len = 0;
+
+	while (isalnum((unsigned char)name[len]) ||
+	       (len > 0 && name[len] != '\0' && strchr("_.-", name[len]) != NULL))
+		len++;
+	return len > 0 && len <= SHARED_SECRET_NAME_MAX && name[len] == '\0';
+}
 
 /* Return a new object that has, by a secret's name, an array with the names of the entries that
  * refer to it. Disabled entries count. The servers document is borrowed, and may be NULL. */
