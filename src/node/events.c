@@ -436,6 +436,8 @@ void node_on_core_event(void *arg, const struct core_event *ev)
 
 	assert(ev->type < sizeof handlers / sizeof handlers[0]);
 	node_metrics_on_event(n, ev);
+	if (ev->type == CORE_EV_STATE || ev->type == CORE_EV_MEMBERSHIP)
+		n->keepers.check_due_us = 0;
 	handlers[ev->type](n, ev);
 }
 

@@ -433,6 +433,7 @@ static void on_loop_iteration(void *arg)
 	sandbox_cluster_tick(n, start_us);
 	rollout_watch_tick(n, start_us);
 	settings_watch_tick(n, start_us);
+	record_keepers_tick(n, start_us);
 	(void)core_run(n->core);
 	/* Send before writing locally, so that the peers' disk writes overlap with ours. */
 	net_flush(n->net);
@@ -476,6 +477,7 @@ static bool open_node(struct node *n)
 		log_line(n->log, LOG_WARNING,
 		         "The flight recorder cannot be opened: incidents of this run "
 		         "will not be recorded");
+	record_keepers_init(n);
 	diagnostics_announce_crash(n);
 	diagnostics_announce_weak_cookie(n);
 	node_init_api(n);

@@ -5,7 +5,7 @@ node_src = files(
   'node_links.c', 'offline_recovery.c', 'sandbox_cluster.c', 'sandbox_options.c', 'stop.c', 'thread_requests.c',
   'health/health.c', 'health/health_inputs.c', 'health/rollout.c',
   'metrics/host_stats.c', 'metrics/metrics_gather.c', 'metrics/node_metrics.c',
-  'recorder/peer_states.c', 'recorder/recent_lines.c', 'recorder/recorder.c',
+  'recorder/keepers.c', 'recorder/peer_states.c', 'recorder/recent_lines.c', 'recorder/recorder.c',
   'status/explain.c', 'status/explain_json.c', 'status/live_json.c', 'status/node_limits.c',
   'status/report.c', 'status/service_view.c', 'status/status.c', 'status/status_json.c',
   'status/sync_json.c', 'status/timing_advice.c', 'status/upstreams_json.c',

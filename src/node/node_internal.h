@@ -18,6 +18,7 @@
 #include "node/jobs.h"
 #include "node/metrics/host_stats.h"
 #include "node/node.h"
+#include "node/recorder/keepers.h"
 #include "node/recorder/peer_states.h"
 #include "node/recorder/recorder.h"
 #include "node/watch/commit_watch.h"
@@ -129,6 +130,7 @@ struct node {
 	int64_t paused_ms;  /* length of the last process stall, or 0 */
 	int64_t resumed_us; /* when that stall ended */
 	struct peer_states peer_states;
+	struct record_keepers keepers;
 	struct commit_watch commit_watch;
 	int64_t started_us;                  /* start time (CLOCK_BOOTTIME) */
 	int64_t first_served_us;             /* when this process first began serving, or 0 */

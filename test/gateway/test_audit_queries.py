@@ -237,6 +237,11 @@ def test_floods():
             )
 
         wait_until(denials_are_dropped, 120, "a flood of denials is limited")
+        wait_until(
+            lambda: "dropped records until" in node.admin("usage", code=None).stdout,
+            30,
+            "the report mentions the dropped records",
+        )
         ids.append(call(alice, "write", padding=padding))
         wait_until(
             lambda: all(f'"{i}"' in Log(path).text() for i in ids),

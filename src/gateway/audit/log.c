@@ -13,6 +13,7 @@
 #include "gateway/core/state.h"
 #include "lib/base/alloc.h"
 #include "lib/base/principal.h"
+#include "lib/os/clock.h"
 #include "lib/os/line_writer.h"
 #include "lib/os/loop_thread.h"
 #include "mcp/payload.h"
@@ -41,11 +42,17 @@ enum {
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
+int64_t audit_log_wall_ms(void)
+{
+	return clock_us(CLOCK_REALTIME) / 1000;
+}
+
 struct audit_log *audit_log_new(struct gateway *gw)
 {
 	struct audit_log *log = xcalloc(1, sizeof *log);
 
 	log->gateway = gw;
+	log->started_ms = log->failures_since_ms = audit_log_wall_ms();
 	log->recent_lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
 	buf_init(&log->line, SIZE_MAX);
 	recent_calls_init(&log->recent);
@@ -227,6 +234,16 @@ static void remember(struct audit_log *log, enum record_class class, struct byte
 	(void)pthread_mutex_unlock(&log->recent_lock);
 }
 
+static void count_dropped(struct audit_log *log)
+{
+	log->dropped++;
+	(void)pthread_mutex_lock(&log->recent_lock);
+	log->dropped_period.last_ms = audit_log_wall_ms();
+	if (log->dropped_period.first_ms == 0)
+		log->dropped_period.first_ms = log->dropped_period.last_ms;
+	(void)pthread_mutex_unlock(&log->recent_lock);
+}
+
 bool audit_log_add(struct audit_log *log, enum audit_file_index file, enum record_class class,
                    struct bytes_view line)
 {
@@ -242,7 +259,7 @@ bool audit_log_add(struct audit_log *log, enum audit_file_index file, enum recor
 		return true;
 	if (line.len == 0 || backlog_bytes(writer) >= backlog_max[class] ||
 	    !line_writer_append(writer, line)) {
-		log->dropped++;
+		count_dropped(log);
 		return false;
 	}
 	/* The sooner this line is written, the less likely it is that a crash loses the outcome. */
@@ -302,7 +319,7 @@ bool audit_log_record(struct audit_log *log, const struct call_record *record)
 	if (class == RECORD_NOT_EXECUTED && audit_log_has_file(log) &&
 	    !allowance_take(&log->unexecuted, unexecuted_key(record), line.len, now_us)) {
 		remember(log, class, line);
-		log->dropped++;
+		count_dropped(log);
 		return false;
 	}
 	return audit_log_add(log, choose_file(log, record, line.len, now_us), class, line);

@@ -12,6 +12,7 @@
 #include "gateway/frontend/frontend.h"
 #include "telemetry/audit/allowance.h"
 #include "telemetry/audit/call_record.h"
+#include "telemetry/audit/gap.h"
 #include "telemetry/audit/recent_calls.h"
 
 struct gateway;
@@ -68,11 +69,20 @@ struct audit_log {
 	struct allowance logins;     /* records, by access token */
 	struct write_ahead write_ahead;
 
+	/* Unix times, which are constant after startup. */
+	int64_t started_ms;
+	int64_t failures_since_ms; /* from when the recent calls have received every failure */
+
 	/* Also used by the replica's thread. */
 	pthread_mutex_t recent_lock;
 	struct recent_calls recent;
+	struct record_history history;
+	struct dropped_period dropped_period; /* of this process */
 	atomic_uint_fast64_t dropped;
 };
+
+/* Return the Unix time in milliseconds. May be called from any thread. */
+int64_t audit_log_wall_ms(void);
 
 /* Format a record as a line in log->line, with its arguments if they are logged. The view is empty
  * if out of memory. */

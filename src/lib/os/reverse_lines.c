@@ -117,3 +117,25 @@ int reverse_lines_read(const char *path, unsigned old_files, struct log_position
 	free(reader);
 	return error;
 }
+
+int log_file_read_head(const char *path, char *head, size_t len, int64_t *ret_created_ms)
+{
+	const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+	struct statx file;
+	int error = 0;
+
+	if (fd < 0)
+		return errno;
+	if (statx(fd, "", AT_EMPTY_PATH, STATX_BTIME | STATX_MTIME, &file) != 0 ||
+	    pread(fd, head, len, 0) < 0) {
+		error = errno;
+	} else {
+		const bool has_birth_time = (file.stx_mask & STATX_BTIME) != 0;
+		const struct statx_timestamp time =
+		    has_birth_time ? file.stx_btime : file.stx_mtime;
+
+		*ret_created_ms = time.tv_sec * 1000 + time.tv_nsec / 1000000;
+	}
+	(void)close(fd);
+	return error;
+}

@@ -26,4 +26,9 @@ struct log_position {
 int reverse_lines_read(const char *path, unsigned old_files, struct log_position *position,
                        reverse_lines_cb on_line, void *arg);
 
+/* Read up to len bytes from the start of one file of a log into head. *ret_created_ms receives the
+ * Unix time of its creation or, if the file system does not record that, of its last change.
+ * Returns 0 or an errno value. */
+int log_file_read_head(const char *path, char *head, size_t len, int64_t *ret_created_ms);
+
 #endif

@@ -8,6 +8,7 @@
 #include "lib/base/arena.h"
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
+#include "lib/base/printable.h"
 #include "node/cli/cli.h"
 #include "node/cli/remote.h"
 #include "node/cli/since.h"
@@ -94,6 +95,25 @@ bool node_lines_sort(struct node_lines *list, size_t limit)
 	qsort(list->lines, list->n, sizeof *list->lines, compare_lines);
 	list->first = list->n > limit ? list->n - limit : 0;
 	return true;
+}
+
+void node_lines_add_gap(json_t *gaps, const char *why)
+{
+	if (why != NULL && !json_has_str(gaps, why))
+		(void)json_array_append_new(gaps, json_text(why));
+}
+
+void node_lines_report_gaps(const json_t *gaps, const char *records)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	for (size_t i = 0; i < json_array_size(gaps); i++) {
+		buf_printf(&text, "erlmcp-admin: some %s may be missing: ", records);
+		printable_text(&text, json_string_value(json_array_get(gaps, i)));
+		buf_u8(&text, '\n');
+	}
+	if (text.len > 0 && buf_text(&text) != NULL)
+		(void)fputs(buf_text(&text), stderr);
 }
 
 json_t *node_lines_parse_time(const char *flag, const char *value)

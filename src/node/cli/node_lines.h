@@ -40,6 +40,12 @@ void node_lines_query(struct node_lines *list, const struct cli *c, const char *
  * Returns false if out of memory. */
 bool node_lines_sort(struct node_lines *list, size_t limit);
 
+/* Add a node's reason why records may be missing to an array, unless it is NULL or there already.
+ */
+void node_lines_add_gap(json_t *gaps, const char *why);
+/* Print a warning for each of those reasons. records is their name, such as "calls". */
+void node_lines_report_gaps(const json_t *gaps, const char *records);
+
 /* Return the value of an option as a new timestamp string, or NULL after printing an error. */
 json_t *node_lines_parse_time(const char *flag, const char *value);
 /* Return the value of an option as a new integer, or NULL after printing an error. */

@@ -194,6 +194,41 @@ enum status recorder_read(const char *dir, int64_t since_ms, struct buf *ret)
 	return read_events(fopen(path, "re"), since_ms, ret);
 }
 
+/* Return the time of the first event of f, or 0, and close f. f may be NULL. */
+static int64_t read_first_ms(FILE *f)
+{
+	char line[RECORDER_LINE_MAX];
+	int64_t first_ms = 0;
+
+	if (f == NULL)
+		return 0;
+	while (first_ms <= 0 && fgets(line, sizeof line, f) != NULL) {
+		const size_t len = strcspn(line, "\n");
+
+		first_ms = len == 0 ? 0 : parse_wall_ms(line, len);
+	}
+	(void)fclose(f);
+	return first_ms > 0 ? first_ms : 0;
+}
+
+int64_t recorder_first_ms(const char *dir)
+{
+	char path[RECORDER_PATH_MAX];
+	int64_t old_ms;
+
+	(void)snprintf(path, sizeof path, "%s/flight.old.log", dir);
+	old_ms = read_first_ms(fopen(path, "re"));
+	(void)snprintf(path, sizeof path, "%s/flight.log", dir);
+	return old_ms != 0 ? old_ms : read_first_ms(fopen(path, "re"));
+}
+
+int64_t recorder_first_recent_ms(const struct recorder *r)
+{
+	if (r == NULL || r->recent.text.len == 0)
+		return 0;
+	return read_first_ms(fmemopen(r->recent.text.base, r->recent.text.len, "r"));
+}
+
 enum status recorder_read_unwritten(const struct recorder *r, int64_t since_ms, struct buf *lines)
 {
 	const struct buf *recent = r == NULL ? NULL : &r->recent.text;

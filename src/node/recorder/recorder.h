@@ -67,6 +67,13 @@ uint64_t recorder_read_recent(const struct recorder *r, uint64_t from_seq, struc
  * Returns ST_NOT_FOUND if dir has no flight.log, ST_LIMIT if ret is full, or ST_IO. */
 CHECKED enum status recorder_read(const char *dir, int64_t since_ms, struct buf *ret);
 
+/* Return the Unix time of the oldest event in the flight recorder files in dir, or 0 if there is
+ * none. */
+int64_t recorder_first_ms(const char *dir);
+
+/* Likewise for the events in memory. r may be NULL. */
+int64_t recorder_first_recent_ms(const struct recorder *r);
+
 /* Extend lines, the output of recorder_read(), with newer events that exist only in memory because
  * the disk is stalled, full or missing. Events before since_ms (Unix time) are skipped. Returns
  * ST_LIMIT if lines is full, or ST_IO. */

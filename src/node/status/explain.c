@@ -7,6 +7,7 @@
 
 #include "config/settings.h"
 #include "lib/base/alloc.h"
+#include "lib/base/json_text.h"
 #include "lib/http/io/server.h"
 #include "lib/net/listener.h"
 #include "node/health/health_inputs.h"
@@ -88,12 +89,26 @@ void node_explain_json(struct node *n, struct buf *b)
 	free(s);
 }
 
+/* Without its files, the node has only the events in its memory. */
+static struct record_gap find_recorder_gap(const struct node *n)
+{
+	int64_t first_ms = n->data_watch.disk_stalled ? 0 : recorder_first_ms(n->config->data_dir);
+
+	if (first_ms == 0)
+		first_ms = recorder_first_recent_ms(n->recorder);
+	return record_gap_find(&n->keepers.history, n->config->node_name,
+	                       first_ms != 0 ? first_ms : node_wall_ms(NULL));
+}
+
 bool node_dump_flight_recorder(struct node *n, int64_t since_ms, struct buf *b)
 {
+	const struct record_gap gap = find_recorder_gap(n);
 	enum status st;
 
-	buf_printf(b, "{\"node\":\"%s\",\"boot_us\":%" PRId64 ",\"wall_ms\":%" PRId64 "}\n",
+	buf_printf(b, "{\"node\":\"%s\",\"boot_us\":%" PRId64 ",\"wall_ms\":%" PRId64 ",\"gap\":",
 	           n->config->node_name, node_now_us(NULL), node_wall_ms(NULL));
+	json_write(b, record_gap_encode(&gap));
+	buf_printf(b, "}\n");
 	st = n->data_watch.disk_stalled ? ST_OK : recorder_read(n->config->data_dir, since_ms, b);
 	if (st == ST_OK || st == ST_NOT_FOUND)
 		st = recorder_read_unwritten(n->recorder, since_ms, b);

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "erlang/term/term.h"
-#include "gateway/audit/audit.h"
+#include "gateway/audit/gaps.h"
 #include "lib/base/alloc.h"
 #include "lib/base/arena.h"
 #include "lib/base/json_text.h"
@@ -19,7 +19,7 @@ enum {
 	FAILURES_MAX = 32, /* per member */
 };
 
-static const char failures_filter[] = "{\"failures\":true,\"limit\":10}";
+static const char failures_filter[] = "{\"failures\":true,\"limit\":10,\"gaps\":true}";
 
 /* The latest responses of one member. */
 struct member_view {
@@ -66,9 +66,9 @@ static json_t *parse_upstreams(struct bytes_view text)
 /* Copy only the fields that the page shows, whatever the member's release has sent. */
 static json_t *parse_failure(const uint8_t *line, size_t len)
 {
-	static const char *const fields[] = {"time",    "request_id",  "user",
-	                                     "method",  "upstream",    "tool",
-	                                     "outcome", "duration_ms", "reason"};
+	static const char *const fields[] = {"time",     "request_id", "user",    "method",
+	                                     "upstream", "tool",       "outcome", "duration_ms",
+	                                     "reason",   "before_ms"};
 	json_auto_t *record = json_loadb((const char *)line, len, 0, NULL);
 	json_t *copy = json_is_object(record) ? json_object() : NULL;
 
@@ -150,7 +150,7 @@ static void query_self(struct node *n, struct member_view *m)
 	buf_close(&b);
 	buf_init(&b, RESPONSE_BYTES_MAX);
 	if (filter != NULL)
-		gateway_find_recent_calls(n->features.gateway, filter, &b);
+		gateway_report_recent_calls(n->features.gateway, filter, &b);
 	finish_query(m, &m->failures, parse_failures(buf_view(&b)), NULL);
 }
 

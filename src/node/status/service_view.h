@@ -19,7 +19,8 @@ struct service_view;
  *   age_ms     age of the data, or null if the member has never responded
  *   error      why the latest query failed, or null
  *   upstreams  as in upstreams_json()
- *   failures   audit records of its latest failed calls, without arguments or client addresses
+ *   failures   audit records of its latest failed calls, without arguments or client addresses.
+ *              One element has only "before_ms": earlier failures may be missing.
  *
  * Allocates n->service_view on first use. */
 json_t *service_view_poll(struct node *n, const struct cluster_status *cluster);

@@ -22,6 +22,7 @@
 	X(shared_secrets, 1000, 4 << 20)     \
 	X(secrets_keys, 1000, 1 << 20)       \
 	X(revisions, 1024, 9 << 20)          \
+	X(record_keepers, 1000, 256 << 10)   \
 	X(digest_secret, 8, 512)
 
 #define TABLE_DECLARATION(name, rows, bytes) extern const struct table name##_table;

@@ -88,6 +88,15 @@ enum call_outcome audit_line_outcome(struct bytes_view fields)
 	return rejected != CALL_OUTCOME_COUNT ? rejected : outcome;
 }
 
+/* The methods of records that are not about an MCP request are in parentheses. */
+bool audit_line_is_unsuccessful(struct bytes_view fields)
+{
+	const enum call_outcome outcome = audit_line_outcome(fields);
+
+	return outcome != CALL_OUTCOME_OK && outcome != CALL_OUTCOME_CANCELED &&
+	       audit_line_string(fields, "method").at[1] != '(';
+}
+
 void line_filter_init(struct line_filter *filter, const json_t *json)
 {
 	const char *since = json_get_str(json, "since");

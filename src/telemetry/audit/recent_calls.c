@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/base/json_text.h"
 #include "telemetry/audit/call_record.h"
@@ -18,6 +19,7 @@ void recent_calls_init(struct recent_calls *calls)
 	for (size_t i = 0; i < RECENT_BUFFERS; i++) {
 		queue_init(&calls->lines[i]);
 		calls->bytes[i] = 0;
+		calls->evicted[i][0] = '\0';
 	}
 }
 
@@ -26,7 +28,11 @@ static void evict(struct recent_calls *calls, size_t class, size_t bytes_max)
 	while (calls->bytes[class] > bytes_max) {
 		struct recent_line *oldest =
 		    CONTAINER_OF(queue_front(&calls->lines[class]), struct recent_line, link);
+		char time[TIMESTAMP_SIZE];
 
+		if (audit_line_time((struct bytes_view){oldest->text, oldest->len}, time) &&
+		    strcmp(time, calls->evicted[class]) > 0)
+			memcpy(calls->evicted[class], time, sizeof time);
 		calls->bytes[class] -= sizeof *oldest + oldest->len;
 		queue_remove(&oldest->link);
 		free(oldest);
@@ -72,13 +78,30 @@ void recent_calls_add(struct recent_calls *calls, enum record_class class, struc
 		append(calls, RECENT_ERRORS, fields, "}\n");
 }
 
-/* The methods of records that are not about an MCP request are in parentheses. */
-static bool is_unsuccessful_request(struct bytes_view fields)
+/* Return since when the buffers from first to last have all of their lines. */
+static int64_t complete_since(const struct recent_calls *calls, size_t first, size_t last)
 {
-	const enum call_outcome outcome = audit_line_outcome(fields);
+	int64_t since_ms = 0;
+	int64_t evicted_ms;
 
-	return outcome != CALL_OUTCOME_OK && outcome != CALL_OUTCOME_CANCELED &&
-	       audit_line_string(fields, "method").at[1] != '(';
+	for (size_t i = first; i <= last; i++) {
+		if (timestamp_parse(calls->evicted[i], &evicted_ms))
+			since_ms = MAX(since_ms, evicted_ms + 1);
+	}
+	return since_ms;
+}
+
+int64_t recent_calls_kept_since(const struct recent_calls *calls, const json_t *filter)
+{
+	const int64_t failed_ms = complete_since(calls, RECENT_ERRORS, RECENT_TOOL_ERRORS);
+	const int64_t executed_ms = complete_since(calls, RECORD_MUTATING, RECORD_READ);
+	const int64_t rejected_ms = complete_since(calls, RECORD_NOT_EXECUTED, RECORD_NOT_EXECUTED);
+
+	if (json_get_bool(filter, "failures"))
+		return failed_ms;
+	if (json_get_bool(filter, "unsuccessful")) /* an executed call that failed is kept twice */
+		return MAX(rejected_ms, MIN(failed_ms, executed_ms));
+	return MAX(rejected_ms, executed_ms);
 }
 
 void recent_calls_find(const struct recent_calls *calls, const json_t *filter, struct buf *b)
@@ -101,7 +124,7 @@ void recent_calls_find(const struct recent_calls *calls, const json_t *filter, s
 			const struct bytes_view text = {line->text, line->len};
 
 			if (!line_filter_matches(&prepared, text) ||
-			    (unsuccessful && !is_unsuccessful_request(audit_line_fields(text))))
+			    (unsuccessful && !audit_line_is_unsuccessful(audit_line_fields(text))))
 				continue;
 			buf_bytes(b, line->text, line->len);
 			left--;

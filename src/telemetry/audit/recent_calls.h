@@ -3,6 +3,7 @@
 #define TELEMETRY_AUDIT_RECENT_CALLS_H
 
 #include "lib/base/buf.h"
+#include "lib/base/calendar.h"
 #include "lib/base/json.h"
 #include "lib/base/queue.h"
 
@@ -32,6 +33,8 @@ enum {
 struct recent_calls {
 	struct queue lines[RECENT_BUFFERS]; /* oldest first */
 	size_t bytes[RECENT_BUFFERS];
+	char evicted[RECENT_BUFFERS]
+	            [TIMESTAMP_SIZE]; /* the latest time of an evicted line, or "" */
 };
 
 /* Initialize empty buffers. */
@@ -50,5 +53,8 @@ void recent_calls_add(struct recent_calls *calls, enum record_class class, struc
  * thus appear twice.
  */
 void recent_calls_find(const struct recent_calls *calls, const json_t *filter, struct buf *b);
+
+/* Return the Unix time from which no line that such a search could find has been evicted, or 0. */
+int64_t recent_calls_kept_since(const struct recent_calls *calls, const json_t *filter);
 
 #endif

@@ -90,10 +90,22 @@ static int parse_header(struct incident *s, const json_t *j)
 {
 	const char *name = json_opt_str(j, "node");
 	const int at = name == NULL ? -1 : incident_find_or_add_node(s, name);
+	const json_t *gap = json_object_get(j, "gap");
 
-	if (at >= 0)
-		s->nodes[at].boot_us = clamped_int(json_object_get(j, "boot_us"));
+	if (at < 0)
+		return at;
+	s->nodes[at].boot_us = clamped_int(json_object_get(j, "boot_us"));
+	s->nodes[at].gap.before_ms = json_get_int(gap, "before_ms");
+	(void)snprintf(s->nodes[at].gap.why, sizeof s->nodes[at].gap.why, "%s",
+	               json_get_str(gap, "missing"));
 	return at;
+}
+
+const char *incident_node_missing(const struct incident *s, size_t node)
+{
+	const struct record_gap *gap = &s->nodes[node].gap;
+
+	return gap->before_ms > s->since_ms ? gap->why : NULL;
 }
 
 /* Copy the first node name in a recording to ret, or return NULL if there is none. The name comes

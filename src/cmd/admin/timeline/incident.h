@@ -18,6 +18,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "replication/cluster/limits.h"
+#include "telemetry/audit/gap.h"
 
 enum {
 	INCIDENT_NODES_MAX = 32,      /* current and former members */
@@ -37,6 +38,7 @@ struct incident_node {
 	int64_t max_error_us; /* largest uncertainty of its events, or -1 if any is unknown */
 	unsigned boot_index;  /* number of host reboots seen in its events */
 	size_t n_events;
+	struct record_gap gap; /* that it has reported */
 };
 
 /* One event from a node's flight recorder (its on-disk log of cluster events), with its original
@@ -89,6 +91,9 @@ CHECKED enum status incident_sort(struct incident *s);
 /* Return true if an event passes the timeline's node and time filters. Bookkeeping records (types
  * "clock" and "seen") are always hidden. */
 bool incident_event_is_visible(const struct incident *s, const struct incident_event *e);
+
+/* Return why a node reports that events of the timeline's period may be missing, or NULL. */
+const char *incident_node_missing(const struct incident *s, size_t node);
 
 /* Return a string field of the event's record, or "" if it is missing. The string is borrowed from
  * the event. */

@@ -167,11 +167,12 @@ static json_t *nodes_json(const struct incident *s)
 		const bool known = n->n_events > 0;
 
 		(void)json_array_append_new(
-		    list, json_pack("{s:s, s:s, s:I, s:o, s:o, s:b}", "name", n->name, "source",
-		                    sources[n->source], "events", (json_int_t)n->n_events,
-		                    "error_us", duration_json(known ? n->max_error_us : -1),
-		                    "downtime_us", duration_json(known ? downtime.total_us : -1),
-		                    "downtime_ongoing", downtime.ongoing));
+		    list,
+		    json_pack("{s:s, s:s, s:I, s:o, s:o, s:b, s:s?}", "name", n->name, "source",
+		              sources[n->source], "events", (json_int_t)n->n_events, "error_us",
+		              duration_json(known ? n->max_error_us : -1), "downtime_us",
+		              duration_json(known ? downtime.total_us : -1), "downtime_ongoing",
+		              downtime.ongoing, "missing", incident_node_missing(s, i)));
 	}
 	return list;
 }

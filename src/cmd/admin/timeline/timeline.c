@@ -18,6 +18,7 @@
 #include "lib/base/json_text.h"
 #include "lib/os/clock.h"
 #include "node/cli/cli.h"
+#include "node/cli/node_lines.h"
 #include "node/cli/remote.h"
 #include "node/cli/since.h"
 #include "node/cli/status.h"
@@ -323,15 +324,18 @@ static int set_node_filter(struct cli *c, struct incident *s, const struct timel
 	return CLI_USAGE;
 }
 
-/* Print which of the selected nodes did not respond. Returns CLI_OK if all did. */
+/* Print what the selected nodes lack, and which did not respond. Returns CLI_OK if all did. */
 static int report_missing_nodes(const struct incident *s)
 {
+	json_auto_t *gaps = json_array();
 	int code = CLI_OK;
 
 	(void)fflush(stdout);
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		const bool is_selected = s->node_filter < 0 || s->node_filter == (int)i;
 
+		if (is_selected)
+			node_lines_add_gap(gaps, incident_node_missing(s, i));
 		if (!is_selected || s->nodes[i].source != INCIDENT_NO_RESPONSE)
 			continue;
 		(void)fprintf(stderr,
@@ -339,6 +343,7 @@ static int report_missing_nodes(const struct incident *s)
 		              s->nodes[i].name);
 		code = CLI_FAILED;
 	}
+	node_lines_report_gaps(gaps, "events");
 	return code;
 }
 

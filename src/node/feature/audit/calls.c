@@ -16,10 +16,12 @@
 enum { LIMIT_DEFAULT = 50 };
 
 /* Lines are copied, because arguments may hold JSON that Jansson would reject or change. */
-static void format_json(const struct node_lines *list, struct buf *b)
+static void format_json(const struct node_lines *list, json_t *gaps, struct buf *b)
 {
 	buf_printf(b, "{\"unreachable\":");
 	json_write(b, json_incref(list->unreachable));
+	buf_printf(b, ",\"missing\":");
+	json_write(b, json_incref(gaps));
 	buf_printf(b, ",\"calls\":[");
 	for (size_t i = list->first; i < list->n; i++) {
 		buf_printf(b, i == list->first ? "\n" : ",\n");
@@ -103,38 +105,62 @@ static void format_table(const struct node_lines *list, struct buf *b)
 	query_format_table(table, b);
 }
 
-/* Print a line that reports an incomplete search. Returns false if line is not one. */
-static bool warn_if_incomplete(struct bytes_view line)
+/* Print the notes that report an incomplete search. Returns false if there is one. */
+static bool check_searches(const json_t *notes)
 {
-	json_auto_t *json = json_parse(line);
-	const bool incomplete = json_object_get(json, "incomplete") != NULL;
+	bool complete = true;
 
-	if (incomplete)
+	for (size_t i = 0; i < json_array_size(notes); i++) {
+		const json_t *note = json_array_get(notes, i);
+
+		if (json_object_get(note, "incomplete") == NULL)
+			continue;
 		(void)fprintf(stderr, "erlmcp-admin: older calls of %s may be missing: %s\n",
-		              json_get_str(json, "node"), json_get_str(json, "incomplete"));
-	return incomplete;
+		              json_get_str(note, "node"), json_get_str(note, "incomplete"));
+		complete = false;
+	}
+	return complete;
+}
+
+/* Return a new array with the reasons why the latest records that match may not all be listed. */
+static json_t *find_gaps(const struct node_lines *list, const json_t *notes, const json_t *filter)
+{
+	const bool is_full = list->n >= (size_t)json_get_int(filter, "limit");
+	json_t *gaps = json_array();
+	char since[TIMESTAMP_SIZE];
+	int64_t since_ms;
+
+	if (!is_full || !audit_line_time(list->lines[list->first], since))
+		(void)snprintf(since, sizeof since, "%s", json_get_str(filter, "since"));
+	if (!timestamp_parse(since, &since_ms))
+		since_ms = 0;
+	for (size_t i = 0; i < json_array_size(notes); i++) {
+		const json_t *note = json_array_get(notes, i);
+
+		if (json_get_int(note, "before_ms") > since_ms)
+			node_lines_add_gap(gaps, json_opt_str(note, "missing"));
+	}
+	return gaps;
 }
 
 /* Reduce the sorted lines to the latest distinct records. A node may return a line from both its
- * memory and its file. Returns false if a search was incomplete. */
-static bool select_lines(struct node_lines *list, size_t limit)
+ * memory and its file. Lines that are not records are parsed and added to notes. */
+static void select_lines(struct node_lines *list, size_t limit, json_t *notes)
 {
 	char time[TIMESTAMP_SIZE];
-	bool complete = true;
 	size_t n = 0;
 
 	for (size_t i = 0; i < list->n; i++) {
 		const struct bytes_view line = list->lines[i];
 
 		if (!audit_line_time(line, time))
-			complete = !warn_if_incomplete(line) && complete;
+			(void)json_array_append_new(notes, json_parse(line));
 		else if (n == 0 || line.len != list->lines[n - 1].len ||
 		         memcmp(line.at, list->lines[n - 1].at, line.len) != 0)
 			list->lines[n++] = line;
 	}
 	list->n = n;
 	list->first = n > limit ? n - limit : 0;
-	return complete;
 }
 
 static void search_scope(struct node_lines *list, const struct cli *c,
@@ -152,12 +178,12 @@ static void search_scope(struct node_lines *list, const struct cli *c,
 	}
 }
 
-static void print_lines(const struct node_lines *list, bool as_json)
+static void print_lines(const struct node_lines *list, json_t *gaps, bool as_json)
 {
 	AUTO_BUF out = buf_with_limit(SIZE_MAX);
 
 	if (as_json)
-		format_json(list, &out);
+		format_json(list, gaps, &out);
 	else if (list->n > 0)
 		format_table(list, &out);
 	else if (list->responded > 0)
@@ -169,6 +195,8 @@ static void print_lines(const struct node_lines *list, bool as_json)
 
 static int print_calls(struct cli *c, const json_t *filter, bool as_json)
 {
+	json_auto_t *notes = json_array();
+	json_auto_t *gaps = NULL;
 	struct audit_scope scope;
 	struct node_lines list;
 	int code = CLI_OK;
@@ -177,15 +205,18 @@ static int print_calls(struct cli *c, const json_t *filter, bool as_json)
 	audit_scope_init(&scope, c, filter);
 	node_lines_init(&list, "erlmcp_calls", "recent");
 	search_scope(&list, c, &scope);
-	complete = node_lines_sort(&list, SIZE_MAX) &&
-	           select_lines(&list, (size_t)json_get_int(filter, "limit"));
+	complete = node_lines_sort(&list, SIZE_MAX);
+	select_lines(&list, (size_t)json_get_int(filter, "limit"), notes);
+	complete = check_searches(notes) && complete;
+	gaps = find_gaps(&list, notes, filter);
 	if (list.n == 0 && list.responded > 0)
 		code = audit_scope_check_names(&scope, c);
 	if (code == CLI_OK)
-		print_lines(&list, as_json);
+		print_lines(&list, gaps, as_json);
 	if (!complete || !scope.complete || json_array_size(list.unreachable) > 0)
 		code = CLI_FAILED;
 	query_report_unreachable(list.unreachable);
+	node_lines_report_gaps(gaps, "calls");
 	node_lines_close(&list);
 	audit_scope_close(&scope);
 	return list.responded == 0 ? CLI_DOWN : code;
@@ -193,7 +224,8 @@ static int print_calls(struct cli *c, const json_t *filter, bool as_json)
 
 static int calls_show(struct cli *c, int argc, char **argv)
 {
-	json_auto_t *filter = json_pack("{s:i, s:b}", "limit", LIMIT_DEFAULT, "files", true);
+	json_auto_t *filter =
+	    json_pack("{s:i, s:b, s:b}", "limit", LIMIT_DEFAULT, "files", true, "gaps", true);
 	int code = CLI_USAGE;
 
 	if (query_parse_filter(argc, argv, filter)) {

@@ -10,6 +10,7 @@
 #include "config/log.h"
 #include "config/units.h"
 #include "gateway/audit/audit.h"
+#include "gateway/audit/gaps.h"
 #include "lib/base/address_range.h"
 #include "lib/base/json_text.h"
 #include "node/api/api.h"
@@ -120,6 +121,8 @@ static enum status start_audit(struct feature_context *self)
 	else
 		st = gateway_configure_audit(self->host->gateway, &config, error, sizeof error);
 	state->has_file = is_regular_file(settings->path);
+	if (st == ST_OK && state->has_file)
+		gateway_recall_failures(self->host->gateway);
 	if (st == ST_OK)
 		return ST_OK;
 	log_line(self->host->log, LOG_ERROR, "Cannot set up the audit log: %s", error);
@@ -149,7 +152,7 @@ static void find_recent_calls(void *arg, const json_t *filter, struct buf *b)
 
 	(void)arg;
 	if (gateway != NULL)
-		gateway_find_recent_calls(gateway, filter, b);
+		gateway_report_recent_calls(gateway, filter, b);
 }
 
 /* Takes ownership of filter. */

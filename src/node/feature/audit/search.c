@@ -4,9 +4,9 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "gateway/audit/audit.h"
+#include "gateway/audit/gaps.h"
 #include "lib/base/json_text.h"
 #include "lib/os/path_io.h"
 #include "lib/os/reverse_lines.h"
@@ -40,9 +40,9 @@ struct search {
 	char reached[TIMESTAMP_SIZE]; /* time of the line at that position, or empty */
 	uint64_t lines;
 	unsigned early_lines;
-	char oldest[TIMESTAMP_SIZE]; /* or empty */
-	char incomplete[256];        /* or empty */
-	struct usage *usage;         /* if NULL, matches are appended to `matches` */
+	char oldest[TIMESTAMP_SIZE];           /* or empty */
+	char incomplete[RECORD_GAP_TEXT_SIZE]; /* or empty */
+	struct usage *usage;                   /* if NULL, matches are appended to `matches` */
 	struct buf *matches;
 	json_int_t wanted; /* further matches from the current log */
 };
@@ -110,19 +110,6 @@ static bool on_line(void *arg, struct bytes_view line)
 	return !search->suspended;
 }
 
-/* Return whether rotation may have deleted records of the period from a log that was read in full.
- */
-static bool lacks_start_of_period(const struct search *search, const char *path, unsigned old_files)
-{
-	char last_file[PATH_MAX + 16];
-	int64_t reached_ms;
-
-	if (!timestamp_parse(search->reached, &reached_ms) || reached_ms <= search->since_ms)
-		return false;
-	(void)snprintf(last_file, sizeof last_file, "%s.%u", path, old_files);
-	return path_io_access(last_file, F_OK) == 0;
-}
-
 static void search_log(struct search *search, const struct search_request *request)
 {
 	struct path_io_mark mark;
@@ -132,10 +119,6 @@ static void search_log(struct search *search, const struct search_request *reque
 	(void)snprintf(path, sizeof path, "%s%s", request->path, log_suffixes[search->log]);
 	path_io_enter(&mark, path);
 	error = reverse_lines_read(path, request->old_files, &search->position, on_line, search);
-	if (error == 0 && search->paged && lacks_start_of_period(search, path, request->old_files))
-		(void)snprintf(search->incomplete, sizeof search->incomplete,
-		               "rotation keeps the records of %.140s only since %s", path,
-		               search->reached);
 	path_io_leave(&mark);
 	if (error != 0 && error != ECANCELED)
 		(void)snprintf(search->incomplete, sizeof search->incomplete,
@@ -163,6 +146,19 @@ static void search_files(struct search *search, const struct search_request *req
 		               "the search ran out of time at %s", search->reached);
 }
 
+static struct record_gap find_gap(const struct search_request *request)
+{
+	int64_t until_ms;
+
+	if (request->gateway == NULL)
+		return (struct record_gap){0};
+	if (request->path[0] == '\0')
+		return gateway_find_gap_in_memory(request->gateway, NULL);
+	if (!timestamp_parse(json_get_str(request->filter, "until"), &until_ms))
+		until_ms = INT64_MAX;
+	return gateway_find_gap_in_files(request->gateway, until_ms);
+}
+
 void search_calls(const struct search_request *request, struct buf *b)
 {
 	const json_int_t limit = json_get_int(request->filter, "limit");
@@ -171,6 +167,11 @@ void search_calls(const struct search_request *request, struct buf *b)
 	/* Memory also has the lines that are not written yet, or were dropped. */
 	if (request->gateway != NULL)
 		gateway_find_recent_calls(request->gateway, request->filter, b);
+	if (json_get_bool(request->filter, "gaps")) {
+		const struct record_gap gap = find_gap(request);
+
+		json_write_line(b, record_gap_encode(&gap));
+	}
 	if (request->path[0] == '\0')
 		return;
 	search_init(&search, request->filter);
@@ -236,6 +237,12 @@ void search_usage(const struct search_request *request, struct buf *b)
 		search_files(&search, request, 0);
 	else if (request->gateway != NULL)
 		search_memory(&search, request->gateway);
+	if (!search.suspended && search.incomplete[0] == '\0') {
+		const struct record_gap gap = find_gap(request);
+
+		if (gap.before_ms > search.since_ms)
+			memcpy(search.incomplete, gap.why, sizeof gap.why);
+	}
 	buf_printf(b, "{\"node\":");
 	call_record_put_string(b, request->node);
 	call_record_put_member(b, "source", has_file ? "file" : "memory");

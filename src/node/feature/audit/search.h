@@ -25,7 +25,8 @@ struct search_request {
 
 /* Append the latest matching lines to b: at least the filter's "limit" if there are as many, in no
  * order, and possibly twice. If the files could not be searched completely, a line of the form
- * {"incomplete": MESSAGE, "node": NAME} follows. Blocks on disk I/O. */
+ * {"incomplete": MESSAGE, "node": NAME} follows. If the filter's "gaps" is true, one line is from
+ * record_gap_encode(). Blocks on disk I/O. */
 void search_calls(const struct search_request *request, struct buf *b);
 
 /* Append one line to b, with an object that has these members. Blocks on disk I/O.
@@ -33,7 +34,7 @@ void search_calls(const struct search_request *request, struct buf *b);
  *   node        the node's name
  *   source      "file", or "memory" if the node has only its recent records
  *   oldest      the time of the oldest record that was read, or null
- *   incomplete  why there may be more matches in the files, or null
+ *   incomplete  why matches may be missing, or null
  *   recovered   see struct usage
  *   records     the number of records that were read
  *   cursor      where to continue; absent on the last page
