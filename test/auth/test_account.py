@@ -43,7 +43,14 @@ def check_page_follows_the_access_rules(lab, alice, bob):
         url.startswith(lab.public_url + "/")
         for url in (*page.links, *(form["action"] for form in page.forms))
     )
-    assert re.findall("<code>(.*?)</code>", section(page, "servers").partition("tracker")[0]) == [
+    servers = section(page, "servers")
+    assert re.findall("<summary><b>(.*?)</b>", servers) == [
+        "git",
+        "Team notes",
+        "tracker",
+        "review",
+    ]
+    assert re.findall("<code>(.*?)</code>", servers.partition("Team notes")[0]) == [
         "git_log",
         "git_search",
     ]
@@ -110,7 +117,9 @@ def check_forged_forms_are_rejected(lab, alice, bob):
         {"headers": {"Sec-Fetch-Site": "same-site"}},
     ):
         assert alice.submit(page, "Save", secret="forged", **forgery).status == 403
-    assert CookieBrowser(lab).submit(page, "Save", secret="forged").status == 403
+    signed_out = CookieBrowser(lab).submit(page, "Save", secret="forged")
+    assert signed_out.status == 403
+    assert "Your session has ended. Your token was not saved." in signed_out.text
     assert act(alice, page, "create_key", "alice").status == 400
     assert "Needs your personal token" in alice.open("/account").text
     lab.wait_record(method="(PAGE)", user="alice", tool="save_secret", outcome="forbidden")
@@ -121,6 +130,11 @@ def check_secret_is_saved_and_deleted(lab, alice):
     assert alice.submit(page, "Save", secret="two\nlines").status == 400
     page = alice.submit(page, "Save", secret=f" {TOKEN}\n")
     assert "Your token is saved" in page.text and "Token saved" in page.text
+    for path in "/account", "/account?done=save_secret":
+        assert "Your token is saved" not in alice.open(path).text
+    too_long = alice.submit(page, "Save", secret="x" * 20000)
+    assert too_long.status == 413
+    assert "too long, and was not saved" in too_long.text
     assert lab.client("alice", 2).call("tracker_env") == f"alice {TOKEN}"
     assert "Needs your personal token" in alice.submit(page, "Delete").text
     lab.wait_record(user="alice", tool="delete_secret", reason="tracker", outcome="ok")
@@ -170,6 +184,8 @@ def check_every_page_names_the_company(lab, alice):
         and "Status page" not in pages[0].text
     )
     assert pages[0].url == lab.public_url + "/account" and pages[2].headers["Allow"] == "POST"
+    assert "The status page is only for operators" in pages[0].text
+    assert "Ask an operator" in pages[5].text
     assert "Available paths" in anonymous.open("/nothing", headers={"Accept": "*/*"}).body
 
 
@@ -231,10 +247,10 @@ def check_only_own_keys_are_revoked(lab, alice, bob):
     page = alice.submit(alice.open("/account"), "Revoke", having=key_id)
     assert "The key is revoked" in page.text and key_id not in page.text
     assert spare.post("tools/list").status == 401
-    assert (
-        "Signed in as"
-        not in alice.submit(page, "Revoke", having=lab.keys["alice"].split("_")[1]).text
-    )
+    page = alice.submit(page, "Revoke", having=lab.keys["alice"].split("_")[1])
+    assert "The key is revoked" in page.text
+    assert "ask an operator for a new one" in page.text
+    assert "Signed in as" not in alice.open("/account").text
 
 
 def test_account_page_behind_a_path_prefix():
@@ -293,6 +309,34 @@ def test_only_trusted_urls_become_links():
             and description in page.text
         )
         assert f"localhost:{PORT} MCP gateway" in page.text
+
+
+def test_help_with_personal_tokens():
+    """two sign-in tabs both work, only secret fields are masked, and a failing tool has a next step"""
+    fragile = {"command": "python3", "args": [server_path("fragile_server.py")], "state": "user"}
+    values = {"WHO": "${user:secret:jira_email}", "TOKEN": "${user:secret}"}
+    with SignInCluster(
+        provider=False, jira={**fragile, "env": values}, wiki=fragile, public_url="https://gw.test"
+    ) as lab:
+        client, browser = team.User(lab.serve("wiki").nodes[0], "alice"), CookieBrowser(lab)
+        first, second = browser.open("/account"), browser.open("/account")
+        forged = browser.submit(first, "Sign in", key=client.key, csrf="0" * 64)
+        assert forged.status == 403
+        for form in first, second, second:
+            page = browser.submit(form, "Sign in", key=client.key)
+            assert "Signed in as alice" in page.text
+
+        assert 'export NODE_EXTRA_CA_CERTS="$HOME/ca.pem"' in page.text
+        assert 'type="text" name="secret.jira_email"' in page.body
+        assert 'type="password" name="secret"' in page.body
+        browser.submit(page, "Save", secret="expired", **{"secret.jira_email": "a@example.com"})
+        for server, step in (
+            ("wiki", "Your client has the tool's message"),
+            ("jira", "If jira keeps failing, check that your token has not expired"),
+        ):
+            assert step not in browser.open("/account").text
+            client.request("tools/call", name=f"{server}_quote", arguments={"text": "401"})
+            wait_until(lambda: step in browser.open("/account").text, 30, step)
 
 
 def test_search_for_failures_commits_no_revision():

@@ -139,6 +139,8 @@ static void on_headers(void *arg, uint64_t connection, const struct http_head *h
 
 	if (r == NULL || (r->methods & 1U << head->method) == 0)
 		route_reject(arg, connection, head, r);
+	else if (route_is_oversized_form(r, head))
+		route_reject_oversized_form(arg, connection);
 	else if (r->admit == NULL || r->admit(arg, connection, head))
 		*ret = r->limits;
 }

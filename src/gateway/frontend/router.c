@@ -89,3 +89,16 @@ void route_reject(struct frontend *f, uint64_t connection, const struct http_hea
 	else
 		send_not_found(f, connection);
 }
+
+bool route_is_oversized_form(const struct route *r, const struct http_head *head)
+{
+	return head->method == HTTP_METHOD_POST && !head->chunked &&
+	       head->content_length > r->limits.body_max && frontend_wants_page(head);
+}
+
+void route_reject_oversized_form(struct frontend *f, uint64_t connection)
+{
+	frontend_send_error_page(f, connection, 413, "Too long",
+	                         "What you entered is too long, and was not saved. Go back, and "
+	                         "paste only the token or key itself.");
+}

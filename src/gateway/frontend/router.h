@@ -13,4 +13,9 @@ const struct route *route_find(const struct frontend *f, const struct http_head 
 void route_reject(struct frontend *f, uint64_t connection, const struct http_head *head,
                   const struct route *r);
 
+/* Return whether a request is a browser's form that is too long for its route. */
+bool route_is_oversized_form(const struct route *r, const struct http_head *head);
+/* Respond to such a request with an error page, rather than a bare 413. */
+void route_reject_oversized_form(struct frontend *f, uint64_t connection);
+
 #endif

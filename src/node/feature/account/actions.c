@@ -14,6 +14,9 @@
 #include "lib/base/user_name.h"
 #include "lib/web/csrf.h"
 #include "lib/web/form.h"
+#include "lib/web/html.h"
+#include "lib/web/page.h"
+#include "node/feature/account/notice.h"
 #include "node/feature/authorization_server/logins.h"
 #include "node/feature/secrets/personal.h"
 #include "node/feature/sign_in/sign_in.h"
@@ -31,11 +34,13 @@ struct change {
 	char user[USER_NAME_MAX];
 	char address[ADDRESS_TEXT_MAX];
 	char target[TARGET_SIZE];
+	bool ends_session; /* if it succeeds */
 };
 
 struct action {
 	const char *name;
-	const char *notice;
+	enum account_notice notice;
+	const char *if_lost; /* see account_describe_lost_action() */
 	/* Start the change, which ends with finish_change(). */
 	void (*start)(struct change *change, const struct caller *caller, struct http_text form);
 };
@@ -99,17 +104,31 @@ static void audit_change(const struct change *change, const struct failure *fail
 	(void)audit_log_record(gw->audit, &record);
 }
 
+/* The account page would only ask for a key, without saying why. */
+static void send_session_key_revoked(struct frontend *f, uint64_t connection)
+{
+	struct buf html;
+
+	page_begin(&html, "You are signed out");
+	html_printf(&html,
+	            "<p class=\"notice\" role=\"status\">%s</p>"
+	            "<p>You had signed in with it. Clients that use it no longer work. If you have "
+	            "no other key, ask an operator for a new one.</p>"
+	            "<p><a class=\"button\" href=\"%s/sign-in\">Sign in with another key</a></p>",
+	            account_notice_text(NOTICE_KEY_REVOKED), sign_in_base_url());
+	frontend_send_page(f, connection, 200, &html, NULL);
+}
+
 static void send_outcome(const struct change *change, const struct failure *failure)
 {
 	struct frontend *f = change->gateway->frontend;
-	AUTO_BUF url = buf_with_limit(HTTP_TARGET_MAX);
 
-	if (failure != NULL) {
+	if (failure != NULL)
 		account_send_error(f, change->connection, failure->code, failure->message);
-		return;
-	}
-	buf_printf(&url, "%s" ACCOUNT_PATH "?done=%s", sign_in_base_url(), change->action->name);
-	frontend_redirect(f, change->connection, buf_text(&url), NULL);
+	else if (change->ends_session)
+		send_session_key_revoked(f, change->connection);
+	else
+		account_redirect(f, change->connection, change->action->notice);
 }
 
 /* Audit the outcome of a struct change, respond and free it. */
@@ -199,24 +218,27 @@ static void revoke_key(struct change *change, const struct caller *caller, struc
 		finish_change(change, st);
 		return;
 	}
+	change->ends_session =
+	    caller->identity.key_id != NULL && strcmp(caller->identity.key_id, change->target) == 0;
 	frontend_table_submit(change->gateway->frontend, &change->write,
 	                      &(struct table_request){.table = &api_keys_table,
 	                                              .action = TABLE_DELETE,
 	                                              .key = change->target});
 }
 
-/* Return the action that a field of a form names, or NULL. */
-static const struct action *find_action(struct http_text form, const char *field)
+/* Return the action that a form names, or NULL. */
+static const struct action *find_action(struct http_text form)
 {
 	static const struct action actions[] = {
-	    {"save_secret", "Your token is saved, and applies from your next call.", save_secret},
-	    {"delete_secret", "Your token is deleted.", delete_secret},
-	    {"disconnect", "The account is disconnected.", disconnect},
-	    {"revoke_client", "The client is signed out.", revoke_client},
-	    {"revoke_key", "The key is revoked.", revoke_key}};
+	    {"save_secret", NOTICE_TOKEN_SAVED, "Your token was not saved.", save_secret},
+	    {"delete_secret", NOTICE_TOKEN_DELETED, "Your token was not deleted.", delete_secret},
+	    {"disconnect", NOTICE_DISCONNECTED, "The account was not disconnected.", disconnect},
+	    {"revoke_client", NOTICE_CLIENT_REVOKED, "The client was not signed out.",
+	     revoke_client},
+	    {"revoke_key", NOTICE_KEY_REVOKED, "The key was not revoked.", revoke_key}};
 	char name[ACTION_NAME_SIZE];
 
-	if (form_field(form, field, name, sizeof name) != ST_OK)
+	if (form_field(form, "action", name, sizeof name) != ST_OK)
 		return NULL;
 	for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
 		if (strcmp(actions[i].name, name) == 0)
@@ -225,11 +247,11 @@ static const struct action *find_action(struct http_text form, const char *field
 	return NULL;
 }
 
-const char *account_find_notice(const struct http_head *head)
+const char *account_describe_lost_action(const struct http_request *request)
 {
-	const struct action *action = find_action(form_of_query(head), "done");
+	const struct action *action = find_action(form_of_body(request));
 
-	return action != NULL ? action->notice : NULL;
+	return action != NULL ? action->if_lost : "Nothing was changed.";
 }
 
 void account_run_action(struct frontend *f, uint64_t connection, const struct http_request *request,
@@ -242,7 +264,7 @@ void account_run_action(struct frontend *f, uint64_t connection, const struct ht
 	change->write.on_reply = on_written;
 	change->gateway = gateway_of(f);
 	change->connection = connection;
-	change->action = find_action(form, "action");
+	change->action = find_action(form);
 	(void)snprintf(change->user, sizeof change->user, "%s", session->caller.identity.user);
 	gateway_client_address(change->gateway, connection, &request->head, change->address);
 	csrf_token(session->id, token);

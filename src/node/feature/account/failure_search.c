@@ -1,12 +1,16 @@
 #include "node/feature/account/failure_search.h"
 
+#include <sys/param.h>
+
 #include "gateway/audit/audit.h"
+#include "gateway/audit/gaps.h"
 #include "gateway/core/state.h"
 #include "lib/base/json_text.h"
 #include "telemetry/audit/line_filter.h"
 
 /* A peer message has its type, the search's u64 ID, and JSON: {"user": NAME} in FAILURES_QUERY, and
- * an array of records in FAILURES_REPLY. */
+ * an array of records in FAILURES_REPLY. If the query has "gaps": true, the array ends with an
+ * object from record_gap_encode(). */
 enum {
 	MESSAGE_BYTES_MAX = 1 << 20,
 	SEARCH_TIMEOUT_US = 1000000,
@@ -34,8 +38,8 @@ static void keep_newest(json_t *records, json_t *record)
 	(void)json_array_remove(records, FAILURES_MAX);
 }
 
-/* Return a new array with this node's records. */
-static json_t *find_local(struct frontend *f, const char *user)
+/* Return a new array with this node's reply. */
+static json_t *find_local(struct frontend *f, const char *user, bool with_gap)
 {
 	json_auto_t *filter =
 	    json_pack("{s:s, s:b, s:i}", "user", user, "unsuccessful", 1, "limit", FAILURES_MAX);
@@ -52,7 +56,25 @@ static json_t *find_local(struct frontend *f, const char *user)
 		keep_newest(records, record);
 		at += len + 1;
 	}
+	if (with_gap) {
+		const struct record_gap gap = gateway_find_gap_in_memory(gateway_of(f), filter);
+
+		(void)json_array_append_new(records, record_gap_encode(&gap));
+	}
 	return records;
+}
+
+static void add_records(struct failure_search *search, const json_t *reply)
+{
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (reply, i, item) {
+		if (json_object_get(item, "before_ms") == NULL)
+			keep_newest(search->records, item);
+		search->gap_before_ms = MAX(search->gap_before_ms, json_get_int(item, "before_ms"));
+	}
+	search->n_silent--;
 }
 
 /* Takes ownership of body. A message that cannot be sent makes its search time out. */
@@ -77,15 +99,19 @@ static void finish(struct failure_search *search)
 void failure_search_start(struct frontend *f, struct failure_search *search, const char *user)
 {
 	struct failure_searches *searches = frontend_service_arg(f, failure_search_service.name);
+	const size_t n_members = gateway_count_record_keepers(gateway_of(f));
+	json_auto_t *own = find_local(f, user, true);
 
 	search->id = frontend_random(f);
 	search->deadline_us = frontend_now_us(f) + SEARCH_TIMEOUT_US;
-	search->records = find_local(f, user);
+	search->records = json_array();
 	search->n_waiting = frontend_peer_list(f, search->waiting, MEMBERS_MAX);
+	search->n_silent = MAX(n_members, search->n_waiting + 1); /* only serving ones are asked */
+	add_records(search, own);
 	queue_push(&searches->open, &search->link);
 	for (size_t i = 0; i < search->n_waiting; i++)
 		send_message(f, search->waiting[i], FAILURES_QUERY, search->id,
-		             json_pack("{s:s}", "user", user));
+		             json_pack("{s:s, s:b}", "user", user, "gaps", true));
 	if (search->n_waiting == 0)
 		finish(search);
 }
@@ -101,8 +127,7 @@ static void add_reply(struct failure_search *search, uint64_t from, const json_t
 	for (size_t node = 0; node < search->n_waiting; node++) {
 		if (search->waiting[node] != from)
 			continue;
-		for (size_t i = 0; i < json_array_size(records); i++)
-			keep_newest(search->records, json_array_get(records, i));
+		add_records(search, records);
 		search->waiting[node] = search->waiting[--search->n_waiting];
 		if (search->n_waiting == 0)
 			finish(search);
@@ -125,7 +150,7 @@ static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 	user = json_opt_str(body, "user");
 	if (type == FAILURES_QUERY && user != NULL)
 		send_message(searches->frontend, from, FAILURES_REPLY, id,
-		             find_local(searches->frontend, user));
+		             find_local(searches->frontend, user, json_get_bool(body, "gaps")));
 	QUEUE_EACH (struct failure_search, search, &searches->open, link) {
 		if (type == FAILURES_REPLY && search->id == id) {
 			add_reply(search, from, body);

@@ -13,10 +13,12 @@ enum { FAILURES_MAX = 10 }; /* records in a result */
 struct failure_search {
 	/* Called once, unless the search is closed first; possibly by failure_search_start(). */
 	void (*on_done)(struct failure_search *search);
-	json_t *records;  /* owned; audit records without their arguments, newest first */
-	size_t n_waiting; /* nodes that have not replied; the result lacks their records */
+	json_t *records;       /* owned; audit records without their arguments, newest first */
+	size_t n_silent;       /* members that have not replied; the result lacks their records */
+	int64_t gap_before_ms; /* Unix time before which the others may lack some, or 0 */
 
 	uint64_t waiting[MEMBERS_MAX]; /* this and the following fields are private */
+	size_t n_waiting;
 	uint64_t id;
 	int64_t deadline_us;
 	struct queue link;

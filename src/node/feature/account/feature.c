@@ -11,6 +11,7 @@
 #include "lib/web/page.h"
 #include "node/feature/account/actions.h"
 #include "node/feature/account/failure_search.h"
+#include "node/feature/account/notice.h"
 #include "node/feature/account/view.h"
 #include "node/feature/list.h"
 #include "node/feature/sign_in/sign_in.h"
@@ -33,7 +34,7 @@ struct page_load {
 	struct failure_search failures;
 	struct replica_request read;
 	uint64_t principal; /* gateway_principal_digest() */
-	const char *notice; /* static, or NULL */
+	enum account_notice notice;
 };
 
 static void free_page_load(struct frontend_client *client)
@@ -62,7 +63,8 @@ static void send_account_page(const struct page_load *load, const struct browser
 		view.overrides = &overrides;
 	csrf_token(session->id, token);
 	account_render(&html, &view);
-	frontend_send_page(f, load->client.connection, 200, &html, NULL);
+	frontend_send_page(f, load->client.connection, 200, &html,
+	                   load->notice != NOTICE_NONE ? account_notice_deletion : NULL);
 }
 
 static void on_overrides_read(struct replica_request *read, const struct ipc_reply *reply)
@@ -95,7 +97,8 @@ static void on_failures_found(struct failure_search *search)
 static void serve_account(struct frontend *f, uint64_t connection,
                           const struct http_request *request)
 {
-	const struct browser_session *session = sign_in_require(f, connection, request);
+	const struct browser_session *session =
+	    sign_in_require(f, connection, request, account_describe_lost_action(request));
 	struct page_load *load;
 
 	if (session == NULL)
@@ -109,7 +112,7 @@ static void serve_account(struct frontend *f, uint64_t connection,
 	load->failures.on_done = on_failures_found;
 	load->read.on_reply = on_overrides_read;
 	load->principal = gateway_principal_digest(gateway_of(f), session->caller.principal);
-	load->notice = account_find_notice(&request->head);
+	load->notice = account_notice_of(&request->head);
 	frontend_attach(f, &load->client, connection);
 	failure_search_start(f, &load->failures, session->caller.identity.user);
 }

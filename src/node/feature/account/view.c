@@ -4,6 +4,7 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "gateway/access/access.h"
@@ -22,8 +23,8 @@
 #include "mcp/capabilities.h"
 #include "mcp/selection.h"
 #include "mcp/server_url.h"
-#include "node/feature/account/actions.h"
 #include "node/feature/account/failure_search.h"
+#include "node/feature/account/setup.h"
 #include "node/feature/authorization_server/logins.h"
 #include "node/feature/secrets/personal.h"
 #include "node/feature/sign_in/sign_in.h"
@@ -34,9 +35,11 @@
 #include "upstream/login.h"
 
 enum {
-	TOOLS_SHOWN_MAX = 300,   /* per server or tool set */
-	DESCRIPTION_MAX = 160,   /* bytes shown of a tool's description */
-	TOOL_LISTS_MAX = 2 << 20 /* size of the page from which tools are only counted */
+	TOOLS_SHOWN_MAX = 300,    /* per server or tool set */
+	DESCRIPTION_MAX = 160,    /* bytes shown of a tool's description */
+	TOOL_LISTS_MAX = 2 << 20, /* size of the page from which tools are only counted */
+	MINUTE_MS = 60000,
+	RECENT_MS = 60 * MINUTE_MS, /* a loss of older failures is not mentioned */
 };
 
 /* Append a label and a Unix time, as "2026-01-31 23:59 UTC". */
@@ -125,15 +128,30 @@ static void begin_form(struct buf *html, const struct account_view *view, const 
 	html_begin_form(html, buf_text(&url), view->csrf_token);
 }
 
-/* Append a form with one button, which applies an action (actions.h) to target. Screen readers
- * announce the label and the title. */
-static void put_button(struct buf *html, const struct account_view *view, const char *action,
-                       const char *target, const char *label, const char *title)
+/* An action (actions.h) that takes something away from the user. */
+struct removal {
+	const char *action;
+	const char *label;
+	const char *consequence;
+};
+
+/* Append a button that reveals the consequence of a removal, and a form that confirms it. That
+ * needs no script. Screen readers announce the label and the title. */
+static void put_removal(struct buf *html, const struct account_view *view,
+                        const struct removal *removal, const char *target, const char *title)
 {
+	html_printf(html,
+	            "<details class=\"confirm\"><summary class=\"button\"><span>%s"
+	            "<span class=\"unseen\"> %s</span></span><span>Cancel</span></summary>"
+	            "<p class=\"warning\">%s</p>",
+	            removal->label, title, removal->consequence);
 	begin_form(html, view, ACCOUNT_PATH);
-	html_hidden_field(html, "action", action);
+	html_hidden_field(html, "action", removal->action);
 	html_hidden_field(html, "target", target);
-	html_printf(html, "<button aria-label=\"%s %s\">%s</button></form>", label, title, label);
+	html_printf(html,
+	            "<button class=\"danger\">%s now<span class=\"unseen\">: %s</span></button>"
+	            "</form></details>",
+	            removal->label, title);
 }
 
 static void begin_section(struct buf *html, const char *id, const char *title)
@@ -161,7 +179,73 @@ static void end_details(struct buf *html)
 	html_printf(html, "</span></div>");
 }
 
-/* --- Identity and client setup --------------------------------------------------------------- */
+/* --- Sorting --------------------------------------------------------------------------------- */
+
+/* The items of a list, each of which is rendered in place and moved by sort_items(). Zero it. */
+struct item_list {
+	struct list_item {
+		const char *title; /* borrowed */
+		size_t start;      /* in the page */
+		size_t len;
+	} * items;
+	size_t n;
+	size_t capacity;
+};
+
+/* Start an item at the end of the page. It extends to the next one. */
+static void add_item(struct item_list *list, const struct buf *html, const char *title)
+{
+	if (list->n == list->capacity) {
+		list->capacity = 2 * list->capacity + 8;
+		list->items = xreallocarray(list->items, list->capacity, sizeof *list->items);
+	}
+	list->items[list->n++] = (struct list_item){.title = title, .start = html->len};
+}
+
+static int compare_items(const void *a, const void *b)
+{
+	const struct list_item *x = a;
+	const struct list_item *y = b;
+	const int order = strcasecmp(x->title, y->title);
+
+	if (order != 0)
+		return order;
+	return x->start < y->start ? -1 : 1;
+}
+
+/* Sort the items at the end of the page by title, and free the list. Returns their number. */
+static size_t sort_items(struct item_list *list, struct buf *html)
+{
+	AUTO_BUF sorted = buf_with_limit(SIZE_MAX);
+
+	if (list->n == 0)
+		return 0;
+	for (size_t i = 0; i < list->n; i++) {
+		const size_t end = i + 1 < list->n ? list->items[i + 1].start : html->len;
+
+		list->items[i].len = end - list->items[i].start;
+	}
+	qsort(list->items, list->n, sizeof *list->items, compare_items);
+	for (size_t i = 0; i < list->n; i++)
+		buf_bytes(&sorted, html->base + list->items[i].start, list->items[i].len);
+	if (buf_status(&sorted) == ST_OK && sorted.len > 0)
+		memcpy(html->base + html->len - sorted.len, sorted.base, sorted.len);
+	free(list->items);
+	return list->n;
+}
+
+/* --- Identity -------------------------------------------------------------------------------- */
+
+static void render_notice(struct buf *html, const struct account_view *view)
+{
+	const char *text = account_notice_text(view->notice);
+	const bool is_refusal = view->notice == NOTICE_NOT_OPERATOR;
+
+	if (text == NULL || (is_refusal && access_is_operator(view->gateway, view->caller)))
+		return;
+	html_printf(html, "<p class=\"%s\" role=\"status\">%s</p>\n",
+	            is_refusal ? "warning" : "notice", text);
+}
 
 static void render_identity(struct buf *html, const struct account_view *view)
 {
@@ -178,45 +262,15 @@ static void render_identity(struct buf *html, const struct account_view *view)
 	end_details(html);
 	begin_form(html, view, SIGN_OUT_PATH);
 	html_printf(html, "<button>Sign out</button></form></div>\n");
-	if (view->notice != NULL)
-		html_printf(html, "<p class=\"notice\" role=\"status\">%s</p>\n", view->notice);
-}
-
-static void render_setup(struct buf *html)
-{
-	static const struct {
-		const char *name, *hint, *before_url, *after_url;
-	} clients[] = {
-	    {"Claude Code", "Run this, then enter /mcp in Claude Code to sign in.",
-	     "claude mcp add --scope user --transport http erlmcp ", ""},
-	    {"Codex", "Run this. To sign in again later, run: codex mcp login erlmcp",
-	     "codex mcp add erlmcp --url ", ""},
-	    {"Gemini CLI", "Run this, then enter /mcp auth erlmcp in Gemini CLI.",
-	     "gemini mcp add --scope user --transport http erlmcp ", ""},
-	    {"Cursor", "Add this to ~/.cursor/mcp.json.",
-	     "{\"mcpServers\": {\"erlmcp\": {\"url\": \"", "\"}}}"},
-	    {"VS Code", "Add this to .vscode/mcp.json.",
-	     "{\"servers\": {\"erlmcp\": {\"type\": \"http\", \"url\": \"", "\"}}}"},
-	    {"claude.ai and ChatGPT",
-	     "Add a custom connector with this URL. It must be reachable from the internet.", "",
-	     ""},
-	};
-
-	begin_section(html, "setup", "Connect a client");
-	html_printf(html,
-	            "<p>Add this URL to your MCP client. It opens a browser for you to sign in.</p>"
-	            "<pre>%s/mcp</pre>\n",
-	            sign_in_base_url());
-	for (size_t i = 0; i < sizeof clients / sizeof clients[0]; i++)
-		html_printf(html,
-		            "<details><summary>%s</summary><p class=\"muted\">%s</p>"
-		            "<pre>%s%s/mcp%s</pre></details>\n",
-		            clients[i].name, clients[i].hint, clients[i].before_url,
-		            sign_in_base_url(), clients[i].after_url);
-	html_printf(html, "</section>\n");
 }
 
 /* --- Connected accounts ---------------------------------------------------------------------- */
+
+static const char *account_title(const struct account_view *view, const char *upstream)
+{
+	return access_allows_some(view->gateway, view->caller, upstream) ? title_of(view, upstream)
+	                                                                 : upstream;
+}
 
 /* Like begin_item(), for an upstream. tone is the class of the details. */
 static void begin_account(struct buf *html, const struct account_view *view, const char *upstream,
@@ -224,10 +278,24 @@ static void begin_account(struct buf *html, const struct account_view *view, con
 {
 	const bool allowed = access_allows_some(view->gateway, view->caller, upstream);
 
-	html_printf(html, "<div class=\"row item\"><div><b>%s</b>",
-	            allowed ? title_of(view, upstream) : upstream);
+	html_printf(html, "<div class=\"row item\"><div><b>%s</b>", account_title(view, upstream));
 	put_description(html, view, allowed ? upstream : NULL);
 	html_printf(html, "<span class=\"state %s\">", tone);
+}
+
+/* Return whether the last word of a value's name shows that it only identifies the user. */
+static bool is_public_value(const char *name)
+{
+	static const char *const words[] = {"email", "login", "user", "username"};
+	const char *word = name + strlen(name);
+
+	while (word > name && strchr("_-.", word[-1]) == NULL)
+		word--;
+	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+		if (strcasecmp(word, words[i]) == 0)
+			return true;
+	}
+	return false;
 }
 
 static void render_secret_form(struct buf *html, const struct account_view *view,
@@ -258,11 +326,13 @@ static void render_secret_form(struct buf *html, const struct account_view *view
 			            " <a href=\"%s\" target=\"_blank\" rel=\"noreferrer\">Where to "
 			            "get it</a>",
 			            json_opt_str(field, "helpUrl"));
-		html_printf(html,
-		            "<input type=\"password\" name=\"%s\" autocomplete=\"off\" "
-		            "placeholder=\"%s\"%s></label>",
-		            input, saved ? "Saved; type to replace" : "",
-		            saved && json_object_size(fields) > 1 ? "" : " required");
+		html_printf(
+		    html,
+		    "<input type=\"%s\" name=\"%s\" autocomplete=\"off\" "
+		    "autocapitalize=\"off\" spellcheck=\"false\" placeholder=\"%s\"%s></label>",
+		    is_public_value(name) ? "text" : "password", input,
+		    saved ? "Saved; type to replace" : "",
+		    saved && json_object_size(fields) > 1 ? "" : " required");
 	}
 	html_printf(html, "<button class=\"%s\">Save</button></form></div>",
 	            stored ? "" : "primary");
@@ -271,6 +341,9 @@ static void render_secret_form(struct buf *html, const struct account_view *view
 static void render_secret(struct buf *html, const struct account_view *view, const json_t *secret,
                           bool wanted)
 {
+	static const struct removal deletion = {"delete_secret", "Delete",
+	                                        "The token cannot be recovered, and you cannot use "
+	                                        "this server until you save another."};
 	const char *upstream = json_opt_str(secret, "upstream");
 	const char *state = json_opt_str(secret, "state");
 	const bool stored = strcmp(state, "stored") == 0;
@@ -293,31 +366,28 @@ static void render_secret(struct buf *html, const struct account_view *view, con
 		    html, "Your token cannot be decrypted. Ask an operator to check the key file.");
 	end_details(html);
 	if (json_object_get(secret, "updated_ms") != NULL)
-		put_button(html, view, "delete_secret", upstream, "Delete", upstream);
+		put_removal(html, view, &deletion, upstream, upstream);
 	if (wanted)
 		render_secret_form(html, view, secret, stored);
 	html_printf(html, "</div>\n");
 }
 
-static size_t render_secrets(struct buf *html, const struct account_view *view)
+static void render_secrets(struct buf *html, const struct account_view *view, json_t *secrets,
+                           struct item_list *list)
 {
-	json_auto_t *secrets =
-	    personal_secrets_list(view->gateway->frontend, view->caller->identity.user);
-	size_t shown = 0;
 	json_t *secret;
 	size_t i;
 
 	json_array_foreach (secrets, i, secret) {
+		const char *upstream = json_opt_str(secret, "upstream");
 		const bool wanted = json_object_get(secret, "fields") != NULL &&
-		                    access_allows_some(view->gateway, view->caller,
-		                                       json_opt_str(secret, "upstream"));
+		                    access_allows_some(view->gateway, view->caller, upstream);
 
 		if (wanted || json_object_get(secret, "updated_ms") != NULL) {
+			add_item(list, html, account_title(view, upstream));
 			render_secret(html, view, secret, wanted);
-			shown++;
 		}
 	}
-	return shown;
 }
 
 /* Return whether the user may use an upstream that needs a login, and has yet to connect it. */
@@ -349,47 +419,49 @@ static void render_unconnected(struct buf *html, const struct account_view *view
 }
 
 /* A grant that is no longer used is listed too, so that the user can delete it. */
-static size_t render_connections(struct buf *html, const struct account_view *view)
+static void render_connections(struct buf *html, const struct account_view *view, json_t *grants,
+                               struct item_list *list)
 {
+	static const struct removal disconnection = {
+	    "disconnect", "Disconnect", "You cannot use this server until you connect it again."};
 	const struct upstream_set *upstreams = view->gateway->config.upstreams;
-	json_auto_t *grants = grants_list(view->caller->identity.user);
 	struct upstream_login login;
-	size_t shown = 0;
 	json_t *grant;
 	size_t i;
 
 	for (i = 0; upstream_set_login_at(upstreams, i, &login); i++) {
 		if (!is_unconnected(view, &login))
 			continue;
+		add_item(list, html, account_title(view, login.name));
 		render_unconnected(html, view, login.name);
-		shown++;
 	}
 	json_array_foreach (grants, i, grant) {
 		const char *upstream = json_opt_str(grant, "upstream");
 		const bool is_former = upstream_set_find_login(upstreams, upstream, &login) &&
 		                       is_unconnected(view, &login);
 
+		add_item(list, html, account_title(view, upstream));
 		begin_account(html, view, upstream, is_former ? "muted" : "good");
 		if (is_former)
 			html_printf(html, "For the server's former address or permissions. ");
 		put_time(html, "Connected ", json_get_int(grant, "created_ms"));
 		html_printf(html, " through %s", json_opt_str(grant, "issuer"));
 		end_details(html);
-		put_button(html, view, "disconnect", upstream, "Disconnect", upstream);
+		put_removal(html, view, &disconnection, upstream, upstream);
 		html_printf(html, "</div>\n");
-		shown++;
 	}
-	return shown;
 }
 
-static void render_accounts(struct buf *html, const struct account_view *view)
+static void render_accounts(struct buf *html, const struct account_view *view, json_t *secrets)
 {
-	size_t shown;
+	json_auto_t *grants = grants_list(view->caller->identity.user);
+	struct item_list list = {0};
 
 	begin_section(html, "accounts", "Connected accounts");
-	shown = render_connections(html, view);
-	shown += render_secrets(html, view);
-	end_section(html, shown, "None of your servers needs an account of your own.");
+	render_connections(html, view, grants, &list);
+	render_secrets(html, view, secrets, &list);
+	end_section(html, sort_items(&list, html),
+	            "None of your servers needs an account of your own.");
 }
 
 /* --- Servers and tools ----------------------------------------------------------------------- */
@@ -451,6 +523,11 @@ static void render_tool(struct buf *html, const struct catalog_item *tool)
 	            description, full != NULL && full[len] != '\0' ? "..." : "");
 }
 
+static const char *endpoint_title(const struct account_view *view, const char *endpoint)
+{
+	return endpoint != NULL ? title_of(view, endpoint) : "This gateway";
+}
+
 /* Append a server or tool set with its tools. endpoint is NULL for the node's own providers. */
 static void render_endpoint(struct buf *html, const struct account_view *view, const char *endpoint,
                             const char *kind, const struct catalog_item *tools, size_t n)
@@ -459,8 +536,7 @@ static void render_endpoint(struct buf *html, const struct account_view *view, c
 
 	html_printf(
 	    html, "<details><summary><b>%s</b> <span class=\"muted\">%s%zu tool%s</span></summary>",
-	    endpoint != NULL ? title_of(view, endpoint) : "This gateway", kind, n,
-	    n == 1 ? "" : "s");
+	    endpoint_title(view, endpoint), kind, n, n == 1 ? "" : "s");
 	if (endpoint != NULL) {
 		put_description(html, view, endpoint);
 		html_printf(html, "<p class=\"muted\">To use only this, connect to:</p><pre>");
@@ -488,8 +564,9 @@ static size_t render_upstreams(struct buf *html, const struct account_view *view
 	struct catalog_view catalog = open_catalog(view, NULL);
 	struct catalog_item *tools;
 	const size_t n_tools = find_tools(view, &catalog, &tools);
-	size_t shown = 0;
+	struct item_list list = {0};
 	size_t end = 0;
+	size_t shown;
 
 	for (size_t i = 0; i < catalog.n; i++) {
 		const char *name = catalog.sources[i].name;
@@ -503,11 +580,12 @@ static size_t render_upstreams(struct buf *html, const struct account_view *view
 		else
 			is_visible = end > start;
 		if (is_visible) {
+			add_item(&list, html, endpoint_title(view, name));
 			render_endpoint(html, view, name, "", end > start ? &tools[start] : NULL,
 			                end - start);
-			shown++;
 		}
 	}
+	shown = sort_items(&list, html);
 	free(tools);
 	free(catalog.sources);
 	return shown;
@@ -517,6 +595,7 @@ static void render_servers(struct buf *html, const struct account_view *view)
 {
 	json_t *tool_sets = upstream_set_tool_sets(view->gateway->config.upstreams);
 	const char *name;
+	struct item_list list = {0};
 	json_t *definition;
 	size_t shown;
 
@@ -531,10 +610,12 @@ static void render_servers(struct buf *html, const struct account_view *view)
 			continue;
 		catalog = open_catalog(view, name);
 		n_tools = find_tools(view, &catalog, &tools);
+		add_item(&list, html, endpoint_title(view, name));
 		render_endpoint(html, view, name, "tool set, ", tools, n_tools);
 		free(tools);
 		free(catalog.sources);
 	}
+	(void)sort_items(&list, html);
 	end_section(html, shown, "You have no servers yet. Ask an operator for access.");
 }
 
@@ -582,11 +663,59 @@ static char *without_request_id(const char *text, const char *request_id)
 	return strcmp(text + len, ending) == 0 ? xstrndup(text, len) : xstrdup(text);
 }
 
+static bool has_saved_token(const json_t *secrets, const char *upstream)
+{
+	for (size_t i = 0; i < json_array_size(secrets); i++) {
+		const json_t *secret = json_array_get(secrets, i);
+
+		if (strcmp(json_get_str(secret, "upstream"), upstream) == 0)
+			return strcmp(json_get_str(secret, "state"), "stored") == 0;
+	}
+	return false;
+}
+
+static bool is_connected(const struct account_view *view, const char *upstream)
+{
+	struct upstream_login login;
+
+	return upstream_set_find_login(view->gateway->config.upstreams, upstream, &login) &&
+	       !is_unconnected(view, &login);
+}
+
+/* Say what to do about an error of a server that the user may use. Its text is usually not
+ * recorded, and many servers report an expired credential as the error of a tool. */
+static void put_next_step(struct buf *html, const struct account_view *view, const json_t *secrets,
+                          const struct call_record *record)
+{
+	const char *upstream = record->upstream;
+	const char *remedy = NULL;
+
+	if (upstream == NULL ||
+	    (record->outcome != CALL_OUTCOME_TOOL_ERROR && record->outcome != CALL_OUTCOME_ERROR))
+		return;
+	if (has_saved_token(secrets, upstream))
+		remedy = "check that your token has not expired, and save a new one";
+	else if (is_connected(view, upstream))
+		remedy = "disconnect your account and connect it again";
+	if (remedy != NULL)
+		html_printf(
+		    html,
+		    "<br>If %s keeps failing, %s under <a href=\"#accounts\">Connected "
+		    "accounts</a>. If that does not help, send the request ID to an operator.",
+		    title_of(view, upstream), remedy);
+	else if (record->outcome == CALL_OUTCOME_TOOL_ERROR)
+		html_printf(html,
+		            "<br>Your client has the tool's message. If that does not explain "
+		            "it, send the request ID to an operator.");
+}
+
 /* Returns false if the record is not shown. */
-static bool render_failure(struct buf *html, const struct account_view *view, const json_t *json)
+static bool render_failure(struct buf *html, const struct account_view *view, const json_t *secrets,
+                           const json_t *json)
 {
 	const char *reason = json_opt_str(json, "reason");
 	struct call_record record;
+	bool is_own;
 	bool hidden;
 	char *shown;
 
@@ -598,7 +727,8 @@ static bool render_failure(struct buf *html, const struct account_view *view, co
 	if (hidden)
 		reason = "The name does not exist, or you have no access to it.";
 	html_printf(html, "<div class=\"item\"><b>");
-	if (!hidden && names_own_target(view, &record))
+	is_own = !hidden && names_own_target(view, &record);
+	if (is_own)
 		html_printf(html, "%s%s%s", record.upstream, record.upstream != NULL ? ": " : "",
 		            record.tool);
 	else
@@ -608,6 +738,8 @@ static bool render_failure(struct buf *html, const struct account_view *view, co
 	                           record.request_id);
 	put_linked(html, shown, view->caller->identity.user);
 	free(shown);
+	if (is_own)
+		put_next_step(html, view, secrets, &record);
 	html_printf(html, "<br><small class=\"muted\">");
 	put_time(html, "", record.time_ms);
 	if (record.request_id != NULL)
@@ -616,23 +748,45 @@ static bool render_failure(struct buf *html, const struct account_view *view, co
 	return true;
 }
 
-static void render_failures(struct buf *html, const struct account_view *view)
+/* Say so if recent failures may be missing, and return whether that is the case. */
+static bool warn_of_missing_failures(struct buf *html, const struct account_view *view)
 {
+	const struct failure_search *failures = view->failures;
+
+	if (failures->n_silent > 0) {
+		html_printf(
+		    html, "<p class=\"warning\">A node did not reply, so some may be missing.</p>");
+		return true;
+	}
+	if (failures->gap_before_ms <= frontend_wall_ms(view->gateway->frontend) - RECENT_MS)
+		return false;
+	html_printf(html, "<p class=\"warning\">");
+	put_time(html, "Not all records from before ", failures->gap_before_ms + MINUTE_MS - 1);
+	html_printf(html, " were kept, so some may be missing.</p>");
+	return true;
+}
+
+static void render_failures(struct buf *html, const struct account_view *view,
+                            const json_t *secrets)
+{
+	const json_t *records = view->failures->records;
+	bool is_incomplete;
 	size_t shown = 0;
 
 	begin_section(html, "failures", "Recent failures");
-	if (view->failures->n_waiting > 0)
-		html_printf(
-		    html, "<p class=\"warning\">A node did not reply, so some may be missing.</p>");
-	for (size_t i = 0; i < json_array_size(view->failures->records); i++)
-		shown += render_failure(html, view, json_array_get(view->failures->records, i));
-	end_section(html, shown, "None of your recent requests failed.");
+	is_incomplete = warn_of_missing_failures(html, view);
+	for (size_t i = 0; i < json_array_size(records); i++)
+		shown += render_failure(html, view, secrets, json_array_get(records, i));
+	end_section(html, shown,
+	            is_incomplete ? "None are known." : "None of your recent requests failed.");
 }
 
 /* --- Clients and keys ------------------------------------------------------------------------ */
 
 static void render_clients(struct buf *html, const struct account_view *view)
 {
+	static const struct removal revocation = {
+	    "revoke_client", "Revoke", "This client stops working until it signs in again."};
 	json_auto_t *logins = logins_list(view->gateway, view->caller->identity.user);
 	json_t *login;
 	size_t i;
@@ -646,8 +800,7 @@ static void render_clients(struct buf *html, const struct account_view *view)
 		if (json_get_int(login, "refreshed_ms") > json_get_int(login, "created_ms"))
 			put_time(html, ", renewed ", json_get_int(login, "refreshed_ms"));
 		end_details(html);
-		put_button(html, view, "revoke_client", json_opt_str(login, "id"), "Revoke",
-		           client);
+		put_removal(html, view, &revocation, json_opt_str(login, "id"), client);
 		html_printf(html, "</div>\n");
 	}
 	end_section(html, json_array_size(logins), "No client has signed in as you.");
@@ -663,6 +816,10 @@ static bool is_suspended(struct gateway *gw, const char *key_id)
 
 static void render_keys(struct buf *html, const struct account_view *view)
 {
+	static const struct removal revocation = {
+	    "revoke_key", "Revoke",
+	    "Every client and browser that uses this key stops working. This cannot be undone, and "
+	    "only an operator can give you a new key."};
 	const struct user_identity *own = &view->caller->identity;
 	const int64_t now_ms = frontend_agreed_wall_ms(view->gateway->frontend);
 	json_auto_t *keys = auth_list_keys(view->gateway, own->user);
@@ -684,7 +841,7 @@ static void render_keys(struct buf *html, const struct account_view *view)
 		if (own->key_id != NULL && strcmp(own->key_id, key.key_id) == 0)
 			html_printf(html, ". You signed in with this key.");
 		end_details(html);
-		put_button(html, view, "revoke_key", key.key_id, "Revoke", key.key_id);
+		put_removal(html, view, &revocation, key.key_id, key.key_id);
 		html_printf(html, "</div>\n");
 	}
 	end_section(html, json_array_size(keys),
@@ -693,12 +850,18 @@ static void render_keys(struct buf *html, const struct account_view *view)
 
 void account_render(struct buf *html, const struct account_view *view)
 {
+	json_auto_t *secrets =
+	    personal_secrets_list(view->gateway->frontend, view->caller->identity.user);
+
 	page_begin(html, "Your account");
 	render_identity(html, view);
-	render_setup(html);
-	render_accounts(html, view);
+	render_notice(html, view);
+	begin_section(html, "setup", "Connect a client");
+	account_render_setup(html, sign_in_base_url());
+	html_printf(html, "</section>\n");
+	render_accounts(html, view, secrets);
 	render_servers(html, view);
-	render_failures(html, view);
+	render_failures(html, view, secrets);
 	render_clients(html, view);
 	render_keys(html, view);
 }

@@ -3,6 +3,7 @@
 #define NODE_FEATURE_ACCOUNT_VIEW_H
 
 #include "lib/base/buf.h"
+#include "node/feature/account/notice.h"
 
 struct caller;
 struct failure_search;
@@ -16,7 +17,7 @@ struct account_view {
 	const struct ipc_session *overrides; /* the user's own lists of tools, or NULL */
 	const struct failure_search *failures;
 	const char *csrf_token;
-	const char *notice; /* the confirmation of a change, or NULL */
+	enum account_notice notice;
 };
 
 /* Start a page in html, as page_begin() does, and append all sections. */

@@ -22,6 +22,7 @@
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
 #include "lib/web/page.h"
+#include "node/feature/account/notice.h"
 #include "node/feature/dashboard/web.h"
 #include "node/feature/list.h"
 #include "node/feature/sign_in/sign_in.h"
@@ -323,8 +324,8 @@ static bool check_access(struct frontend *f, uint64_t connection)
 		return true;
 	send_recorded_error(
 	    p, true, 403,
-	    "The status page needs the operator role, which a rule with \"operator\": true "
-	    "in mcp_rules_file grants. /health shows whether this node is serving.\n");
+	    "The status page needs the operator role. Ask an operator, who can grant it with "
+	    "\"operator\": true in an access rule. /health shows whether this node is serving.\n");
 	return false;
 }
 
@@ -362,12 +363,10 @@ static void dashboard_serve_file(struct frontend *f, uint64_t connection,
 	const struct http_text *path = &request->head.path;
 	const struct web_file *file = find_file(path);
 	struct page_request *p = find_page_request(f, connection);
-	char url[HTTP_TARGET_MAX];
 
 	if (http_text_equals(path, "/") && p->session_id[0] != '\0' &&
 	    (p->lapsed || !is_operator(p))) {
-		(void)snprintf(url, sizeof url, "%s/account", sign_in_base_url());
-		frontend_redirect(f, connection, url, NULL);
+		account_redirect(f, connection, p->lapsed ? NOTICE_NONE : NOTICE_NOT_OPERATOR);
 		return;
 	}
 	if (!check_access(f, connection))

@@ -53,8 +53,7 @@ static struct cookie keep_earlier(const struct http_head *head, char value[EARLI
 	while (slot < PENDING_SLOTS - 1 &&
 	       cookie_value(head, pending_cookies[slot], value, EARLIER_COOKIE_SIZE) == ST_OK)
 		slot++;
-	if (!sign_in_has_provider() ||
-	    cookie_value(head, pending_cookies[0], value, EARLIER_COOKIE_SIZE) != ST_OK)
+	if (cookie_value(head, pending_cookies[0], value, EARLIER_COOKIE_SIZE) != ST_OK)
 		return (struct cookie){0};
 	return (struct cookie){pending_cookies[slot], value, PENDING_LIFETIME_MS / 1000};
 }
@@ -115,15 +114,32 @@ void sign_in_and_return(struct frontend *f, uint64_t connection, const struct ht
 	begin(f, connection, head, &pending, false);
 }
 
+static void reject_ended_session(struct frontend *f, uint64_t connection, const char *consequence)
+{
+	struct buf html;
+
+	browser_record(f, connection,
+	               &(struct browser_event){.action = "sign-in",
+	                                       .outcome = CALL_OUTCOME_UNAUTHENTICATED,
+	                                       .reason = "your session has ended"});
+	page_begin(&html, "You are not signed in");
+	html_printf(&html,
+	            "<p class=\"error\" role=\"alert\">Your session has ended. %s</p>"
+	            "<p><a class=\"button\" href=\"%s" SIGN_IN_PATH "\">Sign in again</a></p>",
+	            consequence, sign_in_base_url());
+	frontend_send_page(f, connection, 403, &html, NULL);
+}
+
 const struct browser_session *sign_in_require(struct frontend *f, uint64_t connection,
-                                              const struct http_request *request)
+                                              const struct http_request *request,
+                                              const char *consequence)
 {
 	const struct browser_session *session = browser_session_of(f, connection);
 
 	if (session == NULL && request->head.method == HTTP_METHOD_GET)
 		sign_in_and_return(f, connection, &request->head);
 	else if (session == NULL)
-		sign_in_reject(f, connection, 403, NULL, "your session has ended");
+		reject_ended_session(f, connection, consequence);
 	return session;
 }
 
@@ -165,19 +181,46 @@ static void reject_foreign(struct frontend *f, uint64_t connection)
 		    "a later one has replaced it");
 }
 
+/* Find the sign-in to which a form with an API key belongs. Each tab may have begun its own. */
+static bool find_by_form(struct frontend *f, const struct http_request *request,
+                         struct pending_sign_in *ret)
+{
+	char token[CSRF_TOKEN_SIZE];
+
+	for (unsigned slot = 0; slot < PENDING_SLOTS; slot++) {
+		if (find_pending(f, &request->head, slot, ret) != ST_OK)
+			continue;
+		csrf_token(ret->secrets.state, token);
+		if (csrf_accepts(request, token))
+			return true;
+	}
+	return false;
+}
+
+/* The form's key is ignored. A browser with a session may have finished this sign-in in another
+ * tab, and sees on the account page who it is. */
+static void serve_stale_form(struct frontend *f, uint64_t connection)
+{
+	AUTO_BUF url = buf_with_limit(HTTP_TARGET_MAX);
+
+	if (browser_session_of(f, connection) == NULL) {
+		reject_foreign(f, connection);
+		return;
+	}
+	buf_printf(&url, "%s" LANDING_PATH, sign_in_base_url());
+	frontend_redirect(f, connection, buf_text(&url), NULL);
+}
+
 static void serve_key(struct frontend *f, uint64_t connection, const struct http_request *request)
 {
 	struct pending_sign_in pending;
-	char token[CSRF_TOKEN_SIZE] = "";
 	char key[FORM_MAX];
 
-	if (find_pending(f, &request->head, 0, &pending) == ST_OK)
-		csrf_token(pending.secrets.state, token);
 	if (sign_in_has_provider())
 		sign_in_reject(f, connection, 403, NULL,
 		               "this gateway uses an identity provider, not API keys");
-	else if (!csrf_accepts(request, token))
-		reject_foreign(f, connection);
+	else if (!find_by_form(f, request, &pending))
+		serve_stale_form(f, connection);
 	else
 		sign_in_with_key(
 		    f, connection, &pending,
@@ -249,7 +292,8 @@ static void serve_callback(struct frontend *f, uint64_t connection,
 static void serve_sign_out(struct frontend *f, uint64_t connection,
                            const struct http_request *request)
 {
-	const struct browser_session *session = sign_in_require(f, connection, request);
+	const struct browser_session *session =
+	    sign_in_require(f, connection, request, "You are already signed out.");
 	char token[CSRF_TOKEN_SIZE];
 
 	if (session == NULL)

@@ -17,9 +17,11 @@ extern const struct route sign_in_routes[];
 void sign_in_and_return(struct frontend *f, uint64_t connection, const struct http_head *head);
 
 /* Return the session of a request, like browser_session_of(). If there is none, respond and return
- * NULL: a GET request returns to its path and query after signing in, and any other gets 403. */
+ * NULL: a GET request returns to its path and query after signing in, and any other gets 403,
+ * with the sentence `consequence`, which says what was not done. */
 const struct browser_session *sign_in_require(struct frontend *f, uint64_t connection,
-                                              const struct http_request *request);
+                                              const struct http_request *request,
+                                              const char *consequence);
 
 /* Respond to a request by sending the browser to sign in for an MCP client, once the user has
  * consented. The user goes to the provider even with a session, so that each login gets a refresh

@@ -85,7 +85,7 @@ static void serve_link(struct frontend *f, uint64_t connection, const struct htt
 	/* A field that is invalid is empty. */
 	(void)!form_field(query, "upstream", name, sizeof name);
 	(void)!form_field(query, "for", tag, sizeof tag);
-	request.session = sign_in_require(f, connection, http);
+	request.session = sign_in_require(f, connection, http, "The account was not connected.");
 	if (request.session == NULL || !find_upstream(f, &request, name, &login))
 		return;
 	if (scope_st == ST_LIMIT)
