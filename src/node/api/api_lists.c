@@ -69,11 +69,8 @@ static const struct term *query_sessions(struct api_call *call, const struct sto
 	const struct session_id *after = call->query_args[ARG_FROM_FIRST] ? NULL : &id;
 	struct list_page list = {.arena = &call->arena};
 	size_t max = call->query_args[ARG_COUNT];
-	struct store_usage usage;
-	size_t all;
+	const size_t all = store_session_count(store);
 
-	store_usage(store, &usage);
-	all = usage.sessions;
 	if (call->entry->arity == 0 && all > PAGE_ITEMS_MAX)
 		return limit_error(list.arena, all);
 	if (max > all)

@@ -158,6 +158,8 @@ static size_t visit_sub_bucket(const struct sub_bucket *sub_bucket, uint32_t at,
 		if (o->kind != OBJECT_SESSION)
 			continue;
 		fill_session_view(session_of(o), &view);
+		if (is_tables_session(&view.id))
+			continue;
 		v->session_cb(v->arg, &view);
 		n++;
 	}
