@@ -19,6 +19,7 @@ const view = {
 	resumedAt: -Infinity, /* when the tab last became visible */
 	drawTimer: 0,
 	nextDrawAt: 0,
+	denied: false, /* the node has rejected this viewer since the last event */
 	healthOnly: false, /* the last event had no status */
 	health: null,
 	limited: null, /* { health, peers } while there are no events; see limited.js */
@@ -275,6 +276,7 @@ function drawCatalog() {
 
 async function fetchCatalog() {
 	const response = document.hidden ? null : await fetch("page/offers").catch(() => null);
+	view.denied = Boolean(response) && [401, 403].includes(response.status);
 	if (response && response.ok)
 		view.catalog = await response.json();
 }
@@ -349,6 +351,7 @@ function onMessage(message) {
 		Object.assign(view, { fresh: false, events: [], loads: [] });
 	view.lastEventAt = performance.now();
 	view.limited = null;
+	view.denied = false;
 	message.data.split("\n").forEach(applyLine);
 	scheduleDraw();
 }
@@ -362,7 +365,12 @@ function follow() {
 		return;
 	view.stream.onopen = () => (view.fresh = true);
 	view.stream.onmessage = onMessage;
-	view.stream.onerror = ({ target }) => target.readyState === EventSource.CLOSED && setTimeout(follow, RETRY_MS);
+	view.stream.onerror = ({ target }) => {
+		if (target.readyState !== EventSource.CLOSED)
+			return;
+		fetchCatalog(); /* the stream does not reveal the status of its response */
+		setTimeout(follow, RETRY_MS);
+	};
 	fetchCatalog();
 }
 

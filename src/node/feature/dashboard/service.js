@@ -5,7 +5,7 @@
 
 const STALE_MS = 7000; /* nodes are queried every 2 s, with a timeout of 3 s */
 const RECENT_WINDOW = "5\u00a0min"; /* of recent_calls and recent_failures */
-const FAILURES = { shown: 5, most: 40, windowMs: 3600e3 };
+const FAILURES = { shown: 5, most: 40, perNode: 10, windowMs: 3600e3 };
 const OUTCOMES = {
 	error: "the upstream failed or returned a JSON-RPC error",
 	unknown: "a mutating call may or may not have taken effect",
@@ -234,12 +234,17 @@ function drawFailures() {
 		.filter((call) => Object.hasOwn(OUTCOMES, call.outcome) && view.status.wall_ms - call.at < FAILURES.windowMs)
 		.sort((a, b) => b.at - a.at).slice(0, FAILURES.most);
 	const missing = view.status.members.filter((m) => dataState(m) !== "current");
+	const lostBefore = Math.max(0, ...view.service.nodes.flatMap((node) => (node.failures || []).map((one) => one.before_ms || 0)));
+	const hasGap = view.status.wall_ms - lostBefore < FAILURES.windowMs;
+	const isCut = view.service.nodes.some((node) => calls.filter((call) => call.node === node.name).length >= FAILURES.perNode);
 	const items = (some) => element("ul", { class: "failures" }, some.map(failureItem));
 	const earlier = calls.slice(FAILURES.shown);
 	fillUnlessSelected("failures", element("h2", {}, "Recent failures ", element("small", {}, "last hour, UTC, with request IDs")),
-		calls.length === 0 ? element("p", { class: "muted" }, missing.length > 0 ? "None known." : "No call has failed.")
+		calls.length === 0 ? element("p", { class: "muted" }, missing.length > 0 || hasGap ? "None known." : "No call has failed.")
 			: items(calls.slice(0, FAILURES.shown)),
 		element("details", { hidden: earlier.length === 0 }, element("summary", {}, `${earlier.length} earlier`), items(earlier)),
 		calls.length > 0 && element("p", { class: "partial" }, prose("For the full record, run `erlmcp-admin calls --request-id ID`.")),
+		isCut && element("p", { class: "partial" }, "Only the latest failures of each node are listed."),
+		hasGap && element("p", { class: "partial" }, `Failures before ${clock(lostBefore)} may be missing, because not all records were kept.`),
 		missing.length > 0 && element("p", { class: "partial" }, `Failures on ${nodeList(missing)} may be missing.`));
 }

@@ -114,15 +114,19 @@ function describeOutage(health) {
 /* --- Banner ------------------------------------------------------------------------------- */
 
 function isDisconnected() {
-	return document.hidden || performance.now() - view.lastEventAt > IDLE_TIMEOUT_MS;
+	return document.hidden || view.denied || performance.now() - view.lastEventAt > IDLE_TIMEOUT_MS;
 }
 
 function staleSummary() {
 	const last = view.status ? `The data below is from ${clock(view.status.wall_ms)}\u00a0UTC. ` : "";
+	if (view.denied) {
+		return { tone: "unknown", headline: "You are signed out",
+			lines: [[`${last}Your session or your access has ended. `, element("a", { href: location.pathname }, "Sign in again"), "."]] };
+	}
 	if (document.hidden || performance.now() - view.resumedAt < IDLE_TIMEOUT_MS)
 		return { tone: "unknown", headline: document.hidden ? "Paused while hidden" : "Reconnecting", lines: [last] };
 	return { tone: "bad", headline: "Cannot connect to the node",
-		lines: [`${last}The node, its host or the network is down, or your access has ended. `
+		lines: [`${last}The node, its host or the network is down. `
 			+ "Other nodes may still be serving. This page reconnects automatically."] };
 }
 
