@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include <isa-l/crc.h>
+
 #include "replication/consensus/entry_index.h"
 #include "replication/consensus/limits.h"
 
@@ -13,31 +15,20 @@ enum {
 	ENTRY_TYPE_MAX = 3,                   /* command, barrier, change */
 	META_HEADER_BYTES = 32,               /* format, checksum, configuration index and length */
 	META_CONFIGURATION_MAX = 1024 * 1024, /* libraft's limit */
-	CRC_POLYNOMIAL = 0x04C11DB7,
 };
 
-void crc_init(struct crc *ret)
+/* The linker substitutes this for libraft's function, which handles one byte at a time. */
+unsigned continue_crc(const void *bytes, size_t len, unsigned initial) __asm__("__wrap_byteCrc32");
+
+/* ISA-L inverts the initial value and the result, and libraft does not. */
+unsigned continue_crc(const void *bytes, size_t len, unsigned initial)
 {
-	uint32_t i;
-	int bit;
-
-	for (i = 0; i < 256; i++) {
-		uint32_t value = i << 24;
-
-		for (bit = 0; bit < 8; bit++)
-			value = value << 1 ^ ((value >> 31) != 0 ? (uint32_t)CRC_POLYNOMIAL : 0);
-		ret->table[i] = value;
-	}
+	return ~crc32_ieee(~initial, bytes, len);
 }
 
-uint32_t crc_compute(const struct crc *c, const uint8_t *bytes, size_t len)
+uint32_t crc_compute(const uint8_t *bytes, size_t len)
 {
-	uint32_t value = 0;
-	size_t i;
-
-	for (i = 0; i < len; i++)
-		value = value << 8 ^ c->table[(value >> 24 ^ bytes[i]) & 255];
-	return value;
+	return continue_crc(bytes, len, 0);
 }
 
 static uint32_t disk_get_u32(const uint8_t *bytes)
@@ -105,8 +96,7 @@ enum batch_state {
 };
 
 /* Classify the batch at the start of bytes. Sets *ret_len for BATCH_INTACT and BATCH_CORRUPT. */
-static enum batch_state classify_batch(const struct crc *c, const uint8_t *bytes, size_t len,
-                                       size_t *ret_len)
+static enum batch_state classify_batch(const uint8_t *bytes, size_t len, size_t *ret_len)
 {
 	const size_t fixed = CHECKSUMS_BYTES + COUNT_BYTES;
 	uint64_t n;
@@ -120,25 +110,25 @@ static enum batch_state classify_batch(const struct crc *c, const uint8_t *bytes
 	    !entry_headers_valid(bytes + fixed, n, &data_len))
 		return BATCH_NONE;
 	header = COUNT_BYTES + (size_t)n * ENTRY_HEADER_BYTES;
-	if (crc_compute(c, bytes + CHECKSUMS_BYTES, header) != disk_get_u32(bytes))
+	if (crc_compute(bytes + CHECKSUMS_BYTES, header) != disk_get_u32(bytes))
 		return BATCH_NONE;
 	if (data_len > len - CHECKSUMS_BYTES - header)
 		return BATCH_TRUNCATED;
 	*ret_len = CHECKSUMS_BYTES + header + (size_t)data_len;
-	if (crc_compute(c, bytes + CHECKSUMS_BYTES + header, (size_t)data_len) !=
+	if (crc_compute(bytes + CHECKSUMS_BYTES + header, (size_t)data_len) !=
 	    disk_get_u32(bytes + 4))
 		return BATCH_CORRUPT;
 	return BATCH_INTACT;
 }
 
 /* Search for an intact batch after a damaged region, starting at offset. */
-static void find_later_batch(const struct crc *c, const uint8_t *bytes, size_t len, size_t offset,
+static void find_later_batch(const uint8_t *bytes, size_t len, size_t offset,
                              struct segment_scan *scan)
 {
 	size_t size;
 
 	while (offset < len) {
-		if (classify_batch(c, bytes + offset, len - offset, &size) == BATCH_INTACT) {
+		if (classify_batch(bytes + offset, len - offset, &size) == BATCH_INTACT) {
 			scan->has_later_batch = true;
 			scan->later_batch_offset = offset;
 			return;
@@ -166,7 +156,7 @@ static void scan_entries(const uint8_t *batch, struct segment_scan *scan)
 	}
 }
 
-void segment_scan(const struct crc *c, const uint8_t *bytes, size_t len, struct segment_scan *ret)
+void segment_scan(const uint8_t *bytes, size_t len, struct segment_scan *ret)
 {
 	struct segment_scan scan = {0};
 	enum batch_state found = BATCH_NONE;
@@ -175,7 +165,7 @@ void segment_scan(const struct crc *c, const uint8_t *bytes, size_t len, struct 
 
 	if (len >= SEGMENT_WORD && disk_get_u64(bytes) == DISK_FORMAT_VERSION) {
 		offset = SEGMENT_WORD;
-		while ((found = classify_batch(c, bytes + offset, len - offset, &size)) ==
+		while ((found = classify_batch(bytes + offset, len - offset, &size)) ==
 		       BATCH_INTACT) {
 			scan.batches++;
 			scan_entries(bytes + offset, &scan);
@@ -189,12 +179,12 @@ void segment_scan(const struct crc *c, const uint8_t *bytes, size_t len, struct 
 	if (scan.dirty) {
 		scan.truncated =
 		    found == BATCH_TRUNCATED || (len != SEGMENT_BYTES_MAX && scan.batches > 0);
-		find_later_batch(c, bytes, len, offset + size, &scan);
+		find_later_batch(bytes, len, offset + size, &scan);
 	}
 	*ret = scan;
 }
 
-enum status snapshot_meta_check(const struct crc *c, const uint8_t *bytes, size_t len)
+enum status snapshot_meta_check(const uint8_t *bytes, size_t len)
 {
 	uint64_t configuration;
 
@@ -204,5 +194,5 @@ enum status snapshot_meta_check(const struct crc *c, const uint8_t *bytes, size_
 	if (configuration == 0 || configuration > META_CONFIGURATION_MAX ||
 	    configuration != len - META_HEADER_BYTES)
 		return ST_CORRUPT;
-	return crc_compute(c, bytes + 16, len - 16) == disk_get_u64(bytes + 8) ? ST_OK : ST_CORRUPT;
+	return crc_compute(bytes + 16, len - 16) == disk_get_u64(bytes + 8) ? ST_OK : ST_CORRUPT;
 }

@@ -24,16 +24,9 @@ enum {
 	SEGMENT_BYTES_MAX = 8 * 1024 * 1024,
 };
 
-/* Lookup table for libraft's CRC-32 variant (most significant bit first, initial value 0). */
-struct crc {
-	uint32_t table[256];
-};
-
-/* Fill the lookup table that crc_compute() needs for libraft's CRC-32 variant. */
-void crc_init(struct crc *ret);
-
-/* Return the CRC-32 of bytes as libraft computes it. c must be initialized with crc_init(). */
-uint32_t crc_compute(const struct crc *c, const uint8_t *bytes, size_t len);
+/* Return the CRC-32 of bytes as libraft computes it: most significant bit first, from the initial
+ * value 0. */
+uint32_t crc_compute(const uint8_t *bytes, size_t len);
 
 /* Read a 64-bit little-endian integer. */
 uint64_t disk_get_u64(const uint8_t *bytes);
@@ -66,10 +59,10 @@ struct segment_scan {
 
 /* Scan the contents of an open Raft log segment to find its intact prefix and classify any damage
  * after it. */
-void segment_scan(const struct crc *c, const uint8_t *bytes, size_t len, struct segment_scan *ret);
+void segment_scan(const uint8_t *bytes, size_t len, struct segment_scan *ret);
 
 /* Verify the format, length and checksum of a libraft snapshot-*.meta file. Returns ST_OK or
  * ST_CORRUPT. */
-CHECKED enum status snapshot_meta_check(const struct crc *c, const uint8_t *bytes, size_t len);
+CHECKED enum status snapshot_meta_check(const uint8_t *bytes, size_t len);
 
 #endif

@@ -35,7 +35,6 @@ struct log_file {
 };
 
 struct log_verifier {
-	const struct crc *crc;
 	const char *dir;
 	char *errmsg;
 	size_t errmsg_size;
@@ -204,7 +203,7 @@ static enum status check_open_segment(const struct log_verifier *a, struct log_f
 	st = read_file(a, f->name, &bytes, &len);
 	if (st != ST_OK)
 		return st;
-	segment_scan(a->crc, bytes, len, &scan);
+	segment_scan(bytes, len, &scan);
 	f->entries = scan.entries;
 	f->first_index = scan.first_index;
 	free(bytes);
@@ -239,7 +238,7 @@ static enum status check_meta(const struct log_verifier *a, const struct log_fil
 	st = read_file(a, f->name, &bytes, &len);
 	if (st != ST_OK)
 		return st;
-	st = snapshot_meta_check(a->crc, bytes, len);
+	st = snapshot_meta_check(bytes, len);
 	free(bytes);
 	if (st != ST_OK)
 		return set_error(a, st, "%s: damaged, checksum mismatch in bytes 0 to %zu", f->name,
@@ -373,11 +372,9 @@ static enum status repair_files(const struct log_verifier *a)
 	return ST_OK;
 }
 
-enum status log_verify_and_repair(const struct crc *c, const char *dir, char *errmsg,
-                                  size_t errmsg_size)
+enum status log_verify_and_repair(const char *dir, char *errmsg, size_t errmsg_size)
 {
-	struct log_verifier a = {
-	    .crc = c, .dir = dir, .errmsg = errmsg, .errmsg_size = errmsg_size};
+	struct log_verifier a = {.dir = dir, .errmsg = errmsg, .errmsg_size = errmsg_size};
 	enum status st;
 
 	st = list_files(&a);

@@ -18,7 +18,6 @@
 /* Check the open segments and snapshot metadata in dir, then repair torn writes and interrupted
  * truncations. Returns ST_CORRUPT, without modifying any file, if acknowledged data is damaged. On
  * any error, errmsg receives the cause, with the file and offset where known. */
-CHECKED enum status log_verify_and_repair(const struct crc *c, const char *dir, char *errmsg,
-                                          size_t errmsg_size);
+CHECKED enum status log_verify_and_repair(const char *dir, char *errmsg, size_t errmsg_size);
 
 #endif

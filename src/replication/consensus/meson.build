@@ -5,8 +5,9 @@ consensus_src = files('aio_interpose.c', 'aio_reaper.c', 'blocks.c', 'change.c',
   'metadata_checksum.c', 'outbox.c', 'raft_io.c', 'receive.c', 'section.c', 'segment.c', 'send_window.c',
   'snapshotter.c', 'storage.c', 'storage_chunks.c', 'storage_checkpoint.c', 'storage_offline.c',
   'snapshot_record.c', 'tick.c', 'timer.c', 'validate.c', 'wire.c', 'wire_chunk.c')
-consensus_deps = [base_dep, os_dep, store_dep, cluster_dep, raft_dep, uv_dep, threads_dep]
+consensus_deps = [base_dep, os_dep, store_dep, cluster_dep, raft_dep, isal_dep, uv_dep, threads_dep]
 consensus_lib = static_library('erlmcp_consensus', consensus_src, dependencies: consensus_deps,
   kwargs: module_args)
+# libraft gets its checksum from disk_format.c.
 consensus_dep = declare_dependency(link_with: consensus_lib, dependencies: consensus_deps,
-  include_directories: src_inc)
+  include_directories: src_inc, link_args: '-Wl,--wrap=byteCrc32')

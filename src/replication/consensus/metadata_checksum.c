@@ -29,7 +29,7 @@ static unsigned slot_for_version(uint64_t version)
 	return version % 2 == 1 ? 0 : 1;
 }
 
-void metadata_checksum_encode(const struct crc *c, const struct metadata_checksum *record,
+void metadata_checksum_encode(const struct metadata_checksum *record,
                               uint8_t ret[METADATA_CHECKSUM_BYTES])
 {
 	disk_put_u64(ret, METADATA_CHECKSUM_MAGIC);
@@ -37,16 +37,16 @@ void metadata_checksum_encode(const struct crc *c, const struct metadata_checksu
 	disk_put_u64(ret + 16, record->metadata.term);
 	disk_put_u64(ret + 24, record->metadata.vote);
 	disk_put_u64(ret + 32, record->placeholder ? 1 : 0);
-	disk_put_u64(ret + 40, crc_compute(c, ret, 40));
+	disk_put_u64(ret + 40, crc_compute(ret, 40));
 }
 
-enum status metadata_checksum_decode(const struct crc *c, const uint8_t *bytes, size_t len,
+enum status metadata_checksum_decode(const uint8_t *bytes, size_t len,
                                      struct metadata_checksum *ret)
 {
 	if (len < METADATA_CHECKSUM_BYTES)
 		return ST_NOT_FOUND;
 	if (len > METADATA_CHECKSUM_BYTES || disk_get_u64(bytes) != METADATA_CHECKSUM_MAGIC ||
-	    disk_get_u64(bytes + 32) > 1 || disk_get_u64(bytes + 40) != crc_compute(c, bytes, 40))
+	    disk_get_u64(bytes + 32) > 1 || disk_get_u64(bytes + 40) != crc_compute(bytes, 40))
 		return ST_CORRUPT;
 	ret->metadata.version = disk_get_u64(bytes + 8);
 	ret->metadata.term = disk_get_u64(bytes + 16);
@@ -77,7 +77,7 @@ static enum status read_small_file(const char *path, uint8_t *ret, size_t cap, s
 	return ST_OK;
 }
 
-static enum status read_slot(const struct crc *c, const char *dir, unsigned i, struct slot *ret)
+static enum status read_slot(const char *dir, unsigned i, struct slot *ret)
 {
 	uint8_t bytes[METADATA_CHECKSUM_BYTES + 1];
 	char path[PATH_BYTES];
@@ -90,7 +90,7 @@ static enum status read_slot(const struct crc *c, const char *dir, unsigned i, s
 	slot_path(dir, i, ".seal", path);
 	if (read_small_file(path, bytes, sizeof bytes, &len) != ST_OK)
 		return ST_IO;
-	ret->record_st = metadata_checksum_decode(c, bytes, len, &ret->record);
+	ret->record_st = metadata_checksum_decode(bytes, len, &ret->record);
 	if (ret->metadata_st == ST_OK && slot_for_version(ret->metadata.version) != i)
 		ret->metadata_st = ST_CORRUPT;
 	if (ret->record_st == ST_OK && slot_for_version(ret->record.metadata.version) != i)
@@ -183,8 +183,8 @@ static enum status roll_back_update(const char *dir, unsigned slot,
 	return ST_IO;
 }
 
-enum status metadata_checksum_verify(const struct crc *c, const char *dir, struct metadata *ret,
-                                     bool *has_checksums, char errmsg[METADATA_ERRMSG_MAX])
+enum status metadata_checksum_verify(const char *dir, struct metadata *ret, bool *has_checksums,
+                                     char errmsg[METADATA_ERRMSG_MAX])
 {
 	struct slot slots[SLOTS];
 	bool undo = false;
@@ -192,7 +192,7 @@ enum status metadata_checksum_verify(const struct crc *c, const char *dir, struc
 	int i;
 
 	for (i = 0; i < SLOTS; i++) {
-		if (read_slot(c, dir, (unsigned)i, &slots[i]) != ST_OK) {
+		if (read_slot(dir, (unsigned)i, &slots[i]) != ST_OK) {
 			(void)snprintf(errmsg, METADATA_ERRMSG_MAX, "cannot read metadata%d: %s",
 			               i + 1, strerror(errno));
 			return ST_IO;
@@ -213,7 +213,7 @@ enum status metadata_checksum_verify(const struct crc *c, const char *dir, struc
 	return undo ? roll_back_update(dir, 1 - (unsigned)newest, errmsg) : ST_OK;
 }
 
-static enum status write_checksum_file(const struct crc *c, const char *dir, unsigned slot,
+static enum status write_checksum_file(const char *dir, unsigned slot,
                                        const struct metadata_checksum *record)
 {
 	uint8_t bytes[METADATA_CHECKSUM_BYTES];
@@ -221,7 +221,7 @@ static enum status write_checksum_file(const struct crc *c, const char *dir, uns
 	bool ok;
 	int fd;
 
-	metadata_checksum_encode(c, record, bytes);
+	metadata_checksum_encode(record, bytes);
 	slot_path(dir, slot, ".seal", path);
 	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
@@ -231,8 +231,7 @@ static enum status write_checksum_file(const struct crc *c, const char *dir, uns
 	return ok ? ST_OK : ST_IO;
 }
 
-enum status metadata_checksum_store(const struct crc *c, const char *dir,
-                                    const struct metadata *metadata, bool first,
+enum status metadata_checksum_store(const char *dir, const struct metadata *metadata, bool first,
                                     char errmsg[METADATA_ERRMSG_MAX])
 {
 	const struct metadata_checksum record = {.metadata = *metadata};
@@ -242,9 +241,9 @@ enum status metadata_checksum_store(const struct crc *c, const char *dir,
 	enum status st = ST_OK;
 
 	if (first)
-		st = write_checksum_file(c, dir, 1 - slot, &placeholder);
+		st = write_checksum_file(dir, 1 - slot, &placeholder);
 	if (st == ST_OK)
-		st = write_checksum_file(c, dir, slot, &record);
+		st = write_checksum_file(dir, slot, &record);
 	if (st == ST_OK && first)
 		st = fsync_directory(dir);
 	if (st != ST_OK)

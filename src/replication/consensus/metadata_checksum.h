@@ -33,13 +33,13 @@ struct metadata_checksum {
 
 /* Serialize a copy of the Raft term and vote in the format of a metadataN.seal file, including the
  * magic number and CRC. */
-void metadata_checksum_encode(const struct crc *c, const struct metadata_checksum *record,
+void metadata_checksum_encode(const struct metadata_checksum *record,
                               uint8_t ret[METADATA_CHECKSUM_BYTES]);
 
 /* Parse the contents of a metadataN.seal file, a CRC-protected copy of the Raft term and vote.
  * Returns ST_NOT_FOUND if it is empty or short, as after an interrupted first write, or ST_CORRUPT
  * if it is invalid. */
-CHECKED enum status metadata_checksum_decode(const struct crc *c, const uint8_t *bytes, size_t len,
+CHECKED enum status metadata_checksum_decode(const uint8_t *bytes, size_t len,
                                              struct metadata_checksum *ret);
 
 /* Verify the Raft metadata files in dir against their checksum files, and roll back an update whose
@@ -48,14 +48,12 @@ CHECKED enum status metadata_checksum_decode(const struct crc *c, const uint8_t 
  * *ret receives the metadata that libraft will load (version 0 for a new directory). *has_checksums
  * is false if the checksum files have yet to be written. Returns ST_IO or ST_CORRUPT with the file
  * name in errmsg; on ST_CORRUPT nothing is modified. */
-CHECKED enum status metadata_checksum_verify(const struct crc *c, const char *dir,
-                                             struct metadata *ret, bool *has_checksums,
-                                             char errmsg[METADATA_ERRMSG_MAX]);
+CHECKED enum status metadata_checksum_verify(const char *dir, struct metadata *ret,
+                                             bool *has_checksums, char errmsg[METADATA_ERRMSG_MAX]);
 
 /* Write and sync the checksum file for the Raft term and vote that libraft has just stored. Set
  * first if no checksum files exist yet, to create both. On failure, errmsg receives the cause. */
-CHECKED enum status metadata_checksum_store(const struct crc *c, const char *dir,
-                                            const struct metadata *metadata, bool first,
-                                            char errmsg[METADATA_ERRMSG_MAX]);
+CHECKED enum status metadata_checksum_store(const char *dir, const struct metadata *metadata,
+                                            bool first, char errmsg[METADATA_ERRMSG_MAX]);
 
 #endif

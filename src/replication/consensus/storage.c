@@ -36,9 +36,8 @@ struct storage {
 	struct chunk_files *chunks;         /* owned */
 	struct raft_uv_transport transport; /* stub; performs no networking */
 	struct raft_tracer tracer; /* detects write failures in the backend's trace output */
-	struct crc crc;
-	struct metadata metadata; /* last metadata stored by the backend */
-	bool has_checksums;       /* the metadata checksum files exist */
+	struct metadata metadata;  /* last metadata stored by the backend */
+	bool has_checksums;        /* the metadata checksum files exist */
 	char dir[DIR_NAME_MAX + 1];
 	void (*failed_cb)(void *arg, const char *errmsg);
 	void *failed_arg;
@@ -178,7 +177,7 @@ static int checksum_metadata(struct storage *s, const struct metadata *stored, i
 	char errmsg[METADATA_ERRMSG_MAX];
 
 	if (rv == 0 &&
-	    metadata_checksum_store(&s->crc, s->dir, stored, !s->has_checksums, errmsg) != ST_OK) {
+	    metadata_checksum_store(s->dir, stored, !s->has_checksums, errmsg) != ST_OK) {
 		snprintf(s->log.io.errmsg, sizeof s->log.io.errmsg, "%s", errmsg);
 		rv = RAFT_IOERR;
 	}
@@ -246,9 +245,9 @@ static int io_init(struct raft_io *io, raft_id id, const char *address)
 	enum status st;
 	int rv;
 
-	st = metadata_checksum_verify(&s->crc, s->dir, &s->metadata, &s->has_checksums, errmsg);
+	st = metadata_checksum_verify(s->dir, &s->metadata, &s->has_checksums, errmsg);
 	if (st == ST_OK)
-		st = log_verify_and_repair(&s->crc, s->dir, errmsg, sizeof errmsg);
+		st = log_verify_and_repair(s->dir, errmsg, sizeof errmsg);
 	if (st != ST_OK) {
 		snprintf(io->errmsg, sizeof io->errmsg, "%s", errmsg);
 		if (st == ST_CORRUPT)
@@ -336,7 +335,6 @@ enum status storage_open(struct uv_loop_s *loop, const char *dir, struct storage
 	s->transport.listen = stub_transport_listen;
 	s->transport.connect = stub_transport_connect;
 	s->transport.close = stub_transport_close;
-	crc_init(&s->crc);
 	memcpy(s->dir, dir, strlen(dir) + 1);
 	undo_partial_bootstrap(dir);
 	rv = raft_uv_init(&s->log.io, loop, dir, &s->transport);

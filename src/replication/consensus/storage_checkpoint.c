@@ -50,13 +50,11 @@ enum status storage_checkpoint_write(struct uv_loop_s *loop, const char *path,
 {
 	const size_t len = strlen(path) + sizeof TEMP_SUFFIX;
 	struct checkpoint_write *w = malloc(sizeof *w + 2 * len);
-	struct crc crc;
 
 	if (w == NULL)
 		return ST_NOMEM;
-	crc_init(&crc);
-	commit_checkpoint_encode(&crc, checkpoint, w->bytes);
-	term_history_encode(&crc, &checkpoint->terms, w->bytes + COMMIT_CHECKPOINT_BYTES);
+	commit_checkpoint_encode(checkpoint, w->bytes);
+	term_history_encode(&checkpoint->terms, w->bytes + COMMIT_CHECKPOINT_BYTES);
 	w->len = len;
 	(void)snprintf(w->path, len, "%s", path);
 	(void)snprintf(w->path + len, len, "%s%s", path, TEMP_SUFFIX);
@@ -72,17 +70,15 @@ enum status storage_checkpoint_read(const char *path, struct commit_checkpoint *
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	uint8_t bytes[COMMIT_CHECKPOINT_BYTES + TERM_HISTORY_BYTES];
-	struct crc crc;
 	ssize_t n;
 
 	if (fd < 0)
 		return ST_NOT_FOUND;
 	n = read(fd, bytes, sizeof bytes);
 	close(fd);
-	crc_init(&crc);
 	if (n < COMMIT_CHECKPOINT_BYTES)
 		return ST_NOT_FOUND;
-	term_history_decode(&crc, bytes + COMMIT_CHECKPOINT_BYTES,
-	                    (size_t)n - COMMIT_CHECKPOINT_BYTES, &ret->terms);
-	return commit_checkpoint_decode(&crc, bytes, COMMIT_CHECKPOINT_BYTES, ret);
+	term_history_decode(bytes + COMMIT_CHECKPOINT_BYTES, (size_t)n - COMMIT_CHECKPOINT_BYTES,
+	                    &ret->terms);
+	return commit_checkpoint_decode(bytes, COMMIT_CHECKPOINT_BYTES, ret);
 }

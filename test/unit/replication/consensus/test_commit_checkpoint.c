@@ -201,31 +201,25 @@ TEST(checkpoint_round_trips_and_rejects_corruption)
 	                                            {.member_id = 1, .index = 1, .term = 0}};
 	struct commit_checkpoint decoded;
 	uint8_t bytes[COMMIT_CHECKPOINT_BYTES];
-	struct crc crc;
 	unsigned i;
 
-	crc_init(&crc);
-	commit_checkpoint_encode(&crc, &checkpoint, bytes);
+	commit_checkpoint_encode(&checkpoint, bytes);
 	assert_memory_equal(bytes, golden, sizeof golden);
-	assert_int_equal(commit_checkpoint_decode(&crc, bytes, COMMIT_CHECKPOINT_BYTES, &decoded),
-	                 ST_OK);
+	assert_int_equal(commit_checkpoint_decode(bytes, COMMIT_CHECKPOINT_BYTES, &decoded), ST_OK);
 	assert_true(decoded.index == checkpoint.index && decoded.term == checkpoint.term);
 	assert_int_equal(decoded.member_id, checkpoint.member_id);
-	assert_int_equal(
-	    commit_checkpoint_decode(&crc, bytes, COMMIT_CHECKPOINT_BYTES - 1, &decoded),
-	    ST_NOT_FOUND);
+	assert_int_equal(commit_checkpoint_decode(bytes, COMMIT_CHECKPOINT_BYTES - 1, &decoded),
+	                 ST_NOT_FOUND);
 	for (i = 0; i < COMMIT_CHECKPOINT_BYTES; i++) {
 		bytes[i] ^= 1;
-		assert_int_equal(
-		    commit_checkpoint_decode(&crc, bytes, COMMIT_CHECKPOINT_BYTES, &decoded),
-		    ST_NOT_FOUND);
+		assert_int_equal(commit_checkpoint_decode(bytes, COMMIT_CHECKPOINT_BYTES, &decoded),
+		                 ST_NOT_FOUND);
 		bytes[i] ^= 1;
 	}
 	for (i = 0; i < 2; i++) {
-		commit_checkpoint_encode(&crc, &invalid[i], bytes);
-		assert_int_equal(
-		    commit_checkpoint_decode(&crc, bytes, COMMIT_CHECKPOINT_BYTES, &decoded),
-		    ST_NOT_FOUND);
+		commit_checkpoint_encode(&invalid[i], bytes);
+		assert_int_equal(commit_checkpoint_decode(bytes, COMMIT_CHECKPOINT_BYTES, &decoded),
+		                 ST_NOT_FOUND);
 	}
 }
 
@@ -234,15 +228,13 @@ TEST(term_history_is_empty_if_missing_or_corrupt)
 	const struct term_history history = {{{.index = 90, .term = 4}, {.index = 2, .term = 2}}};
 	uint8_t bytes[TERM_HISTORY_BYTES];
 	struct term_history decoded;
-	struct crc crc;
 
-	crc_init(&crc);
-	term_history_encode(&crc, &history, bytes);
-	term_history_decode(&crc, bytes, sizeof bytes, &decoded);
+	term_history_encode(&history, bytes);
+	term_history_decode(bytes, sizeof bytes, &decoded);
 	assert_memory_equal(&decoded, &history, sizeof history);
-	term_history_decode(&crc, bytes, 0, &decoded);
+	term_history_decode(bytes, 0, &decoded);
 	assert_int_equal(decoded.starts[0].index, 0);
 	bytes[0] ^= 1;
-	term_history_decode(&crc, bytes, sizeof bytes, &decoded);
+	term_history_decode(bytes, sizeof bytes, &decoded);
 	assert_int_equal(decoded.starts[0].index, 0);
 }

@@ -102,14 +102,12 @@ static void find_batches(struct crashed_node *v)
 {
 	const struct dir_image_file *f = v->segment;
 	struct segment_scan scan;
-	struct crc crc;
 	size_t at;
 
-	crc_init(&crc);
 	/* The last entry may end in zeros, so look past f->used. A batch ends at the shortest file
 	 * length for which the scan finds one more batch. */
 	for (at = SEGMENT_WORD; at <= f->used + 64; at += SEGMENT_WORD) {
-		segment_scan(&crc, f->bytes, at, &scan);
+		segment_scan(f->bytes, at, &scan);
 		if (scan.batches == v->n_batches && scan.valid_len == at)
 			v->batch[v->n_batches++] = at;
 		assert_true(v->n_batches < BATCHES_MAX);
@@ -406,10 +404,8 @@ TEST(incomplete_initial_checksum_files_are_recreated)
 	struct loaded_log log;
 	struct metadata_checksum filler;
 	struct crashed_node v;
-	struct crc crc;
 	size_t size;
 
-	crc_init(&crc);
 	crashed_node_init(&v, 2, NO_SNAPSHOT);
 	seals[0] = dir_image_find(&v.image, "metadata1.seal", "");
 	seals[1] = dir_image_find(&v.image, "metadata2.seal", "");
@@ -421,10 +417,10 @@ TEST(incomplete_initial_checksum_files_are_recreated)
 		uint8_t bytes[METADATA_CHECKSUM_BYTES];
 
 		memcpy(bytes, saved.bytes, METADATA_CHECKSUM_BYTES);
-		assert_int_equal(
-		    metadata_checksum_decode(&crc, bytes, METADATA_CHECKSUM_BYTES, &filler), ST_OK);
+		assert_int_equal(metadata_checksum_decode(bytes, METADATA_CHECKSUM_BYTES, &filler),
+		                 ST_OK);
 		filler.placeholder = true;
-		metadata_checksum_encode(&crc, &filler, seals[1 - newest]->bytes);
+		metadata_checksum_encode(&filler, seals[1 - newest]->bytes);
 		seals[newest]->size = size;
 		load_damaged(&v, &log);
 		assert_int_equal(log.rv, 0);

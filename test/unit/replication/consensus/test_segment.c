@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "disk_node.h"
+#include "lib/base/prng.h"
 #include "replication/consensus/disk_format.h"
 #include "replication/consensus/segment.h"
 #include "testing.h"
@@ -165,4 +166,26 @@ TEST(segments_created_by_libraft_are_zero_filled)
 	close(fd);
 	disk_group_close(&g);
 	disk_dir_remove(dir);
+}
+
+/* libraft's own function, and the one that the linker gives to libraft instead. */
+unsigned original_crc(const void *bytes, size_t len, unsigned initial) __asm__("__real_byteCrc32");
+unsigned linked_crc(const void *bytes, size_t len, unsigned initial) __asm__("byteCrc32");
+
+/* The vector instructions take other paths depending on length and alignment. */
+TEST(checksum_equals_that_of_libraft)
+{
+	uint8_t *bytes = malloc(BYTES);
+	struct prng generator = {0};
+
+	for (size_t i = 0; i < BYTES; i++)
+		bytes[i] = (uint8_t)prng_next(&generator);
+	for (size_t len = 0; len < BYTES - 64; len += len < 2100 ? 1 : len / 3) {
+		const uint8_t *at = bytes + prng_next(&generator) % 64;
+		const unsigned initial = (unsigned)prng_next(&generator);
+
+		assert_int_equal(crc_compute(at, len), original_crc(at, len, 0));
+		assert_int_equal(linked_crc(at, len, initial), original_crc(at, len, initial));
+	}
+	free(bytes);
 }
