@@ -332,8 +332,8 @@ void sim_chunks_init(struct sim_chunks *c)
 	c->latency_max_us = 500;
 	c->disk.set_listener = disk_listen;
 	c->disk.has = disk_has;
-	c->disk.store = disk_store;
-	c->disk.sync = disk_sync;
+	c->disk.store = c->disk.stage = disk_store;
+	c->disk.sync = c->disk.publish = disk_sync;
 	c->disk.read = disk_read;
 	c->disk.load = disk_load;
 	c->disk.save_checkpoint = disk_write_checkpoint;

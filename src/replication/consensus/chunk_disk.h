@@ -48,8 +48,8 @@ struct commit_checkpoint {
  * operation. */
 struct chunk_disk_ops {
 	void *arg;
-	/* Called when store() completes; ownership of bytes returns to the listener. After
-	 * ST_NO_SPACE, retry later. After ST_IO, the on-disk state is unknown. */
+	/* Called when store() or stage() completes; ownership of bytes returns to the listener.
+	 * After ST_NO_SPACE, retry later. After ST_IO, the on-disk state is unknown. */
 	void (*on_stored)(void *arg, uint64_t tag, enum status st, uint8_t *bytes, size_t len);
 	/* Called when sync() completes. On success, all previously stored chunks and their names
 	 * are durable. */
@@ -74,6 +74,13 @@ struct chunk_disk {
 	                     size_t len, uint64_t tag);
 	/* Start making all stored chunks durable. Completes with on_synced(). */
 	enum status (*sync)(struct chunk_disk *d, uint64_t tag);
+	/* Like store(), for many chunks that are of no use until all are written. The chunk may be
+	 * absent until publish() has succeeded, and prune() must not be called in between. */
+	enum status (*stage)(struct chunk_disk *d, const struct chunk_name *name, uint8_t *bytes,
+	                     size_t len, uint64_t tag);
+	/* Like sync(), and include the staged chunks. No stage() may be in flight, or begin before
+	 * on_synced(). After ST_NO_SPACE there, call it again later. */
+	enum status (*publish)(struct chunk_disk *d, uint64_t tag);
 	/* Start reading len bytes at offset, or the rest of the chunk if len is SIZE_MAX. */
 	enum status (*read)(struct chunk_disk *d, const struct chunk_name *name, uint64_t offset,
 	                    size_t len, uint64_t tag);

@@ -58,7 +58,7 @@ enum {
 	/* Write rate limit for non-urgent snapshots, which share disk and CPU with the Raft log and
 	 * must not delay it. */
 	SNAPSHOTTER_BYTES_PER_MS = 48 * 1024,
-	/* Bytes charged against the snapshot rate limit for syncing one file. */
+	/* Bytes charged against the snapshot rate limit for creating one file. */
 	SNAPSHOTTER_SYNC_COST_BYTES = 64 * 1024,
 	/* Maximum scheduling delay that the snapshot rate limiter compensates for. */
 	SNAPSHOTTER_CATCH_UP_MS = 2,
@@ -77,6 +77,8 @@ enum {
 	/* A snapshot is deferred for at most this multiple of snapshot_threshold entries, unless a
 	 * member is catching up and the log is within its budget. */
 	SNAPSHOTTER_DEFER_FACTOR = 16,
+	/* With a lower snapshot_threshold, a turn would be too short to keep snapshots apart. */
+	SNAPSHOTTER_TURNS_THRESHOLD_MIN = 2048,
 	/* Memory that libraft and the allocator need for a log entry, besides its commands. */
 	SNAPSHOTTER_ENTRY_COST_BYTES = 256,
 	/* A snapshot waits for a log of this many times the store's size, within its budget. */

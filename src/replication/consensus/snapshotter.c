@@ -45,6 +45,36 @@ static uint64_t deferral_bytes(const struct consensus *c)
 	return bytes > store / 4 ? bytes : store / 4;
 }
 
+/* A snapshot slows its member down, but only delays commits if a majority is taking one. Members
+ * therefore take turns, without any messages: each run of snapshot_threshold log indexes is divided
+ * among them, and a member begins only in the first half of its share. */
+static bool is_own_turn(const struct consensus *c)
+{
+	const struct raft_configuration *members = &c->raft.configuration;
+	const raft_index position = c->raft.commit_index % c->config.snapshot_threshold;
+	const raft_index half = position * 2 * members->n / c->config.snapshot_threshold;
+
+	return half % 2 == 0 && members->servers[half / 2].id == c->raft.id;
+}
+
+/* Return whether a snapshot that is due must wait for the member's turn. The log may grow by a
+ * quarter meanwhile, within its budget. */
+static bool awaits_turn(const struct consensus *c, uint64_t log_bytes)
+{
+	const uint64_t applied = c->snapshotter.applied_bytes;
+	const bool is_too_large = c->config.snapshot_bytes > 0 &&
+	                          applied >= c->config.snapshot_bytes &&
+	                          applied >= deferral_bytes(c) + deferral_bytes(c) / 4;
+
+	return !is_own_turn(c) && !is_too_large && log_bytes < log_room_bytes(c);
+}
+
+static bool takes_turns(const struct consensus *c)
+{
+	return c->raft.configuration.n > 1 &&
+	       c->config.snapshot_threshold >= SNAPSHOTTER_TURNS_THRESHOLD_MIN;
+}
+
 /* Defer a snapshot until it is worth its cost, and while a member is catching up from the current
  * one. Compaction would make that member start over, and on a slow link it would never finish. The
  * deferral is bounded because the log keeps growing. */
@@ -53,14 +83,19 @@ static bool should_snapshot(struct consensus *c)
 	const struct snapshotter *p = &c->snapshotter;
 	const raft_index new_entries = c->raft.commit_index - c->raft.trail.snapshot.index;
 	const uint64_t log_bytes = p->applied_bytes + new_entries * SNAPSHOTTER_ENTRY_COST_BYTES;
-	const bool is_overdue =
-	    new_entries / SNAPSHOTTER_DEFER_FACTOR >= c->config.snapshot_threshold;
+	const raft_index thresholds = new_entries / c->config.snapshot_threshold;
+	const bool is_past_limit = thresholds >= SNAPSHOTTER_DEFER_FACTOR;
+	const bool is_last_turn =
+	    takes_turns(c) && is_own_turn(c) && thresholds + 1 == SNAPSHOTTER_DEFER_FACTOR;
+	const bool is_overdue = is_past_limit || is_last_turn;
 	const bool is_large = c->config.snapshot_bytes > 0 &&
 	                      p->applied_bytes >= c->config.snapshot_bytes &&
 	                      p->applied_bytes >= deferral_bytes(c);
 
 	if (p->repair != REPAIR_NONE)
 		return true;
+	if (takes_turns(c) && !is_past_limit && awaits_turn(c, log_bytes))
+		return false;
 	if (p->catch_up_ms != 0 &&
 	    consensus_now_ms(c) - p->catch_up_ms < SNAPSHOTTER_FETCH_GRACE_MS)
 		return (is_overdue || is_large) && log_bytes >= log_room_bytes(c);
@@ -225,7 +260,7 @@ static void store_chunk(struct consensus *c, unsigned chunk, uint8_t *bytes, siz
 		free(bytes);
 		return;
 	}
-	if (c->chunks->store(c->chunks, &name, bytes, len, tag) == ST_OK) {
+	if (c->chunks->stage(c->chunks, &name, bytes, len, tag) == ST_OK) {
 		p->n_writes++;
 		return;
 	}
@@ -302,7 +337,7 @@ static void begin_sync(struct consensus *c)
 {
 	struct snapshotter *p = &c->snapshotter;
 
-	if (c->chunks->sync(c->chunks, REQUESTER_SNAPSHOTTER) == ST_OK)
+	if (c->chunks->publish(c->chunks, REQUESTER_SNAPSHOTTER) == ST_OK)
 		p->state = SNAPSHOTTER_SYNCING;
 	else
 		p->retry_ms = consensus_now_ms(c) + SNAPSHOTTER_RETRY_MS;
@@ -473,13 +508,13 @@ void snapshotter_on_synced(struct consensus *c, enum status st)
 	struct snapshotter *p = &c->snapshotter;
 
 	assert(p->state == SNAPSHOTTER_SYNCING);
-	if (st != ST_OK) {
+	if (st != ST_OK && st != ST_NO_SPACE) {
 		consensus_fatal(c, "cannot sync snapshot chunks to disk");
 		return;
 	}
-	if (write_manifest(c) == ST_OK)
+	if (st == ST_OK && write_manifest(c) == ST_OK)
 		return;
-	/* Out of memory; retry later. */
+	/* Out of space or memory; retry later. */
 	p->state = SNAPSHOTTER_WRITING;
 	p->retry_ms = consensus_now_ms(c) + SNAPSHOTTER_RETRY_MS;
 }

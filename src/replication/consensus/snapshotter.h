@@ -186,7 +186,7 @@ void snapshotter_on_stored(struct consensus *c, uint64_t tag, enum status st, ui
                            size_t len);
 
 /* Handle completion of the disk sync of a local snapshot's chunks, and start writing the manifest
- * that lists them. A failed sync is fatal. */
+ * that lists them. A failed sync is fatal, unless it lacked space. */
 void snapshotter_on_synced(struct consensus *c, enum status st);
 /* Record m as the manifest of the newest local snapshot, taking ownership of it. The previous
  * manifest is retained for peers that are still fetching it. */

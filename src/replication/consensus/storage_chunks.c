@@ -1,13 +1,16 @@
 #include "replication/consensus/storage_chunks.h"
 
+#include <assert.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <raft/uv.h>
@@ -21,6 +24,15 @@ enum {
 	DIR_BYTES = 1024,                                      /* directory path */
 	SUFFIX_BYTES = 32,                                     /* temporary file suffix */
 	PATH_BYTES = DIR_BYTES + CHUNK_NAME_MAX + SUFFIX_BYTES /* full file path */
+};
+
+/* syncfs() also writes the data of other programs, so the first few chunks are synced singly. */
+enum { SINGLE_SYNCS_MAX = 32 };
+
+/* A chunk that is written, but still has its temporary name. */
+struct staged_chunk {
+	struct chunk_name name;
+	uint64_t seq;
 };
 
 /* The versions of one chunk that exist on disk. */
@@ -42,6 +54,12 @@ struct chunk_files {
 	bool saving_checkpoint;  /* a commit checkpoint write is in flight */
 	bool closing;            /* free this struct when the last job finishes */
 	char dir[DIR_BYTES];
+
+	bool trusts_syncfs;
+	unsigned single_syncs; /* since the last publish() */
+	/* A worker thread reads these during publish(). */
+	struct staged_chunk staged[SNAPSHOT_CHUNKS];
+	size_t n_staged;
 };
 
 /* A chunk write, read or sync that runs in the thread pool. */
@@ -54,7 +72,9 @@ struct job {
 	uint64_t offset; /* file offset for reads */
 	uint8_t *bytes;  /* borrowed for writes, owned for reads */
 	size_t len;
-	enum status st; /* result */
+	bool is_staged;   /* the write leaves its file under the temporary name */
+	size_t n_renamed; /* by publish(), from the end of files->staged */
+	enum status st;   /* result */
 };
 
 /* A batch of chunk files being deleted. Writes to these names fail with ST_BUSY until it
@@ -84,6 +104,15 @@ static void chunk_path(const struct chunk_files *f, const struct chunk_name *nam
 
 	chunk_name_format(name, text);
 	snprintf(ret, PATH_BYTES, "%s/%s%s", f->dir, text, suffix);
+}
+
+static void temporary_path(const struct chunk_files *f, const struct chunk_name *name, uint64_t seq,
+                           char ret[PATH_BYTES])
+{
+	char suffix[SUFFIX_BYTES];
+
+	snprintf(suffix, sizeof suffix, ".%" PRIu64 ".tmp", seq);
+	chunk_path(f, name, suffix, ret);
 }
 
 static enum status index_chunk(struct chunk_files *f, const struct chunk_name *name)
@@ -136,19 +165,41 @@ static bool files_has(struct chunk_disk *d, const struct chunk_name *name)
 	return false;
 }
 
+/* Pass a file's data to the disk, without making it durable. That reports its write errors, which
+ * syncfs() does only since Linux 5.8. */
+static enum status write_unsynced(const char *path, const uint8_t *bytes, size_t len)
+{
+	const int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	const unsigned flags =
+	    SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+	enum status st;
+
+	if (fd < 0)
+		return file_errno_to_status(errno);
+	st = file_write_all(fd, bytes, len);
+	if (st == ST_OK && sync_file_range(fd, 0, 0, flags) != 0)
+		st = file_errno_to_status(errno);
+	if (close(fd) != 0 && st == ST_OK)
+		st = file_errno_to_status(errno);
+	if (st != ST_OK)
+		(void)unlink(path);
+	return st;
+}
+
 /* A local snapshot and a fetch may write the same chunk version concurrently. The contents are
  * identical, so the second safely replaces the first. */
 static void store_work(uv_work_t *work)
 {
 	struct job *job = CONTAINER_OF(work, struct job, work);
-	char suffix[SUFFIX_BYTES];
 	char path[PATH_BYTES];
 	char temp[PATH_BYTES];
 
-	snprintf(suffix, sizeof suffix, ".%" PRIu64 ".tmp", job->seq);
 	chunk_path(job->files, &job->name, "", path);
-	chunk_path(job->files, &job->name, suffix, temp);
-	job->st = atomic_file_write_rename(temp, path, 0600, job->bytes, job->len);
+	temporary_path(job->files, &job->name, job->seq, temp);
+	if (job->is_staged)
+		job->st = write_unsynced(temp, job->bytes, job->len);
+	else
+		job->st = atomic_file_write_rename(temp, path, 0600, job->bytes, job->len);
 }
 
 static void store_done(uv_work_t *work, int status)
@@ -158,8 +209,12 @@ static void store_done(uv_work_t *work, int status)
 
 	if (status != 0)
 		job->st = ST_NOMEM; /* canceled before it started */
-	if (job->st == ST_OK)
+	if (job->st == ST_OK && job->is_staged) {
+		assert(f->n_staged < SNAPSHOT_CHUNKS);
+		f->staged[f->n_staged++] = (struct staged_chunk){job->name, job->seq};
+	} else if (job->st == ST_OK) {
 		job->st = index_chunk(f, &job->name);
+	}
 	if (f->has_listener)
 		f->ops.on_stored(f->ops.arg, job->tag, job->st, job->bytes, job->len);
 	else
@@ -208,6 +263,24 @@ static enum status files_store(struct chunk_disk *d, const struct chunk_name *na
 	return queue_job(f, &job, store_work, store_done);
 }
 
+static enum status files_stage(struct chunk_disk *d, const struct chunk_name *name, uint8_t *bytes,
+                               size_t len, uint64_t tag)
+{
+	struct chunk_files *f = files_from_disk(d);
+	const struct job job = {.name = *name,
+	                        .bytes = bytes,
+	                        .len = len,
+	                        .tag = tag,
+	                        .seq = f->stores++,
+	                        .is_staged = true};
+
+	if (!f->trusts_syncfs || f->single_syncs++ < SINGLE_SYNCS_MAX)
+		return files_store(d, name, bytes, len, tag);
+	if (being_removed(f, name))
+		return ST_BUSY;
+	return queue_job(f, &job, store_work, store_done);
+}
+
 static void sync_work(uv_work_t *work)
 {
 	struct job *job = CONTAINER_OF(work, struct job, work);
@@ -231,6 +304,60 @@ static enum status files_sync(struct chunk_disk *d, uint64_t tag)
 	const struct job job = {.tag = tag};
 
 	return queue_job(files_from_disk(d), &job, sync_work, sync_done);
+}
+
+static enum status sync_file_system(const char *dir)
+{
+	const int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	enum status st;
+
+	if (fd < 0)
+		return ST_IO;
+	st = syncfs(fd) == 0 ? ST_OK : ST_IO;
+	(void)close(fd);
+	return st;
+}
+
+static void publish_work(uv_work_t *work)
+{
+	struct job *job = CONTAINER_OF(work, struct job, work);
+	const struct chunk_files *f = job->files;
+	char path[PATH_BYTES];
+	char temp[PATH_BYTES];
+
+	job->st = f->n_staged == 0 ? ST_OK : sync_file_system(f->dir);
+	while (job->st == ST_OK && job->n_renamed < f->n_staged) {
+		const struct staged_chunk *chunk = &f->staged[f->n_staged - 1 - job->n_renamed];
+
+		chunk_path(f, &chunk->name, "", path);
+		temporary_path(f, &chunk->name, chunk->seq, temp);
+		if (rename(temp, path) == 0)
+			job->n_renamed++;
+		else
+			job->st = file_errno_to_status(errno);
+	}
+	if (job->st == ST_OK)
+		job->st = fsync_directory(f->dir);
+}
+
+static void publish_done(uv_work_t *work, int status)
+{
+	struct job *job = CONTAINER_OF(work, struct job, work);
+	struct chunk_files *f = job->files;
+
+	for (size_t i = 0; i < job->n_renamed; i++) {
+		if (index_chunk(f, &f->staged[--f->n_staged].name) != ST_OK)
+			job->st = ST_NOMEM;
+	}
+	f->single_syncs = 0;
+	sync_done(work, status);
+}
+
+static enum status files_publish(struct chunk_disk *d, uint64_t tag)
+{
+	const struct job job = {.tag = tag};
+
+	return queue_job(files_from_disk(d), &job, publish_work, publish_done);
 }
 
 static enum status read_all(int fd, uint8_t *bytes, size_t len, uint64_t offset)
@@ -489,6 +616,17 @@ static enum status scan_directory(struct chunk_files *f)
 	return st;
 }
 
+/* On other file systems, such as those of FUSE, syncfs() may succeed without doing anything. */
+static bool has_reliable_syncfs(const char *dir)
+{
+	struct statfs info;
+
+	if (statfs(dir, &info) != 0)
+		return false;
+	return info.f_type == EXT4_SUPER_MAGIC || info.f_type == XFS_SUPER_MAGIC ||
+	       info.f_type == BTRFS_SUPER_MAGIC;
+}
+
 static const char *describe_errno(const char *operation)
 {
 	static _Thread_local char text[128];
@@ -517,6 +655,8 @@ enum status chunk_files_open(struct uv_loop_s *loop, const char *dir, struct chu
 	f->disk.has = files_has;
 	f->disk.store = files_store;
 	f->disk.sync = files_sync;
+	f->disk.stage = files_stage;
+	f->disk.publish = files_publish;
 	f->disk.read = files_read;
 	f->disk.load = files_load;
 	f->disk.save_checkpoint = files_save_checkpoint;
@@ -527,6 +667,7 @@ enum status chunk_files_open(struct uv_loop_s *loop, const char *dir, struct chu
 		files_free(f);
 		return ST_IO;
 	}
+	f->trusts_syncfs = has_reliable_syncfs(dir);
 	st = scan_directory(f);
 	if (st == ST_IO)
 		*errmsg = describe_errno("read");

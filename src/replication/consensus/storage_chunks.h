@@ -1,5 +1,10 @@
 /* File-based snapshot chunk storage. Each version of a chunk is one file in a dedicated directory,
- * written under a temporary name and then renamed. Blocking I/O runs in libuv's thread pool. */
+ * written under a temporary name and renamed once it is durable. Blocking I/O runs in libuv's
+ * thread pool.
+ *
+ * Syncing a file commits the file system's journal and flushes the disk's cache, which delays the
+ * Raft log, and a snapshot has up to a thousand files. Staged chunks therefore keep their temporary
+ * names until a single syncfs() has made all of them durable. */
 #ifndef REPLICATION_CONSENSUS_STORAGE_CHUNKS_H
 #define REPLICATION_CONSENSUS_STORAGE_CHUNKS_H
 

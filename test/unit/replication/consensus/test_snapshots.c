@@ -684,3 +684,35 @@ TEST(large_entries_cannot_exceed_log_budget_during_catch_up)
 	assert_in_range(n, BUDGET_ENTRIES - 2, 2 * BUDGET_ENTRIES);
 	rc_close(&rc);
 }
+
+/* All members apply the same commands, so their snapshots become due at the same index. */
+TEST(members_take_snapshots_in_turns)
+{
+	enum { THRESHOLD = SNAPSHOTTER_TURNS_THRESHOLD_MIN, MEMBERS = 3 };
+	uint64_t indexes[MEMBERS] = {0};
+	struct raft_cluster rc;
+	unsigned taken = 0;
+
+	rc_init(&rc, MEMBERS, 12);
+	rc.config.snapshot_threshold = THRESHOLD;
+	rc.config.log_budget = (struct log_budget){64 * MIB, UINT64_MAX};
+	rc_start_all(&rc);
+	assert_true(rc_run_until(&rc, rc_has_leader, 0, 5000));
+	for (unsigned n = 0; n < 3 * THRESHOLD; n++) {
+		create_sessions(&rc, 1 + n % 10, 1);
+		for (unsigned i = 0; i < MEMBERS; i++) {
+			const uint64_t index =
+			    consensus_get_snapshot_stats(rc.nodes[i].consensus)->index;
+
+			if (index == indexes[i])
+				continue;
+			assert_in_range(index - indexes[i], THRESHOLD, 2 * THRESHOLD);
+			for (unsigned other = 0; other < MEMBERS; other++)
+				assert_true(index - indexes[other] >= THRESHOLD / (2 * MEMBERS));
+			indexes[i] = index;
+			taken++;
+		}
+	}
+	assert_int_equal(taken, 2 * MEMBERS);
+	rc_close(&rc);
+}

@@ -1,8 +1,13 @@
 /* Tests for file-backed chunk storage. A chunk that is reported as present must be readable, no
  * matter which request stored it. */
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <uv.h>
@@ -172,4 +177,144 @@ TEST(latest_commit_checkpoint_is_loaded_unless_corrupt)
 	assert_int_equal(d->load_checkpoint(d, &found), ST_NOT_FOUND);
 	close_files(&loop, files);
 	disk_dir_remove(dir);
+}
+
+/* --- Staging. These functions replace those of the C library for the whole program. ---------- */
+
+enum { STAGED = 100 };
+
+static struct {
+	atomic_uint syncs;
+	atomic_uint unsynced;      /* files that were written out since the last syncfs() */
+	atomic_uint early_renames; /* while there were such files */
+	atomic_uint renames;
+	unsigned failing_rename; /* its number; 0 for none */
+	int syncfs_error;
+} calls;
+
+int statfs(const char *path, struct statfs *ret)
+{
+	(void)path;
+	*ret = (struct statfs){.f_type = EXT4_SUPER_MAGIC};
+	return 0;
+}
+
+int fsync(int fd)
+{
+	(void)fd;
+	calls.syncs++;
+	return 0;
+}
+
+int sync_file_range(int fd, off64_t offset, off64_t count, unsigned flags)
+{
+	(void)fd;
+	(void)offset;
+	(void)count;
+	(void)flags;
+	calls.unsynced++;
+	return 0;
+}
+
+int syncfs(int fd)
+{
+	(void)fd;
+	calls.syncs++;
+	errno = calls.syncfs_error;
+	if (errno != 0)
+		return -1;
+	calls.unsynced = 0;
+	return 0;
+}
+
+int rename(const char *from, const char *to)
+{
+	calls.early_renames += calls.unsynced > 0;
+	errno = ENOSPC;
+	return ++calls.renames == calls.failing_rename ? -1
+	                                               : renameat(AT_FDCWD, from, AT_FDCWD, to);
+}
+
+static struct {
+	char dir[DISK_DIR_MAX];
+	uv_loop_t loop;
+	struct completions seen;
+	struct chunk_files *files;
+} staging;
+
+static int stage_chunks(void **state)
+{
+	struct chunk_disk *d;
+
+	(void)state;
+	memset(&calls, 0, sizeof calls);
+	disk_dir_make(staging.dir);
+	open_files(&staging.loop, staging.dir, &staging.seen, &staging.files);
+	d = chunk_files_disk(staging.files);
+	for (unsigned i = 0; i < STAGED; i++) {
+		assert_int_equal(
+		    d->stage(d, &(struct chunk_name){i, 1, 2}, make_chunk(), CHUNK_BYTES, 0),
+		    ST_OK);
+		uv_run(&staging.loop, UV_RUN_DEFAULT);
+		assert_int_equal(staging.seen.stored[0], ST_OK);
+	}
+	return 0;
+}
+
+static int remove_chunks(void **state)
+{
+	(void)state;
+	close_files(&staging.loop, staging.files);
+	disk_dir_remove(staging.dir);
+	return 0;
+}
+
+static enum status publish(void)
+{
+	struct chunk_disk *d = chunk_files_disk(staging.files);
+
+	assert_int_equal(d->publish(d, STORES), ST_OK);
+	uv_run(&staging.loop, UV_RUN_DEFAULT);
+	return staging.seen.synced;
+}
+
+static unsigned count_present(void)
+{
+	struct chunk_disk *d = chunk_files_disk(staging.files);
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < STAGED; i++) {
+		const struct chunk_name name = {i, 1, 2};
+		AUTO_BUF b = buf_with_limit(SIZE_MAX);
+
+		assert_int_equal(d->load(d, &name, &b), d->has(d, &name) ? ST_OK : ST_NOT_FOUND);
+		n += b.len == CHUNK_BYTES;
+	}
+	return n;
+}
+
+TEST_WITH(staged_chunks_share_a_sync_that_precedes_their_names, stage_chunks, remove_chunks)
+{
+	assert_int_equal(publish(), ST_OK);
+	assert_int_equal(count_present(), STAGED);
+	assert_int_equal(calls.syncs, 32 + 2);
+	assert_int_equal(calls.early_renames, 0);
+}
+
+TEST_WITH(unsynced_chunks_are_absent_after_a_restart, stage_chunks, remove_chunks)
+{
+	calls.syncfs_error = EIO;
+	assert_int_equal(publish(), ST_IO);
+	close_files(&staging.loop, staging.files);
+	open_files(&staging.loop, staging.dir, &staging.seen, &staging.files);
+	assert_int_equal(count_present(), 32);
+}
+
+TEST_WITH(publishing_continues_after_a_full_disk, stage_chunks, remove_chunks)
+{
+	calls.failing_rename = STAGED - 10;
+	assert_int_equal(publish(), ST_NO_SPACE);
+	assert_int_equal(count_present(), STAGED - 11);
+	assert_int_equal(publish(), ST_OK);
+	assert_int_equal(count_present(), STAGED);
 }
