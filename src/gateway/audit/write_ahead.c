@@ -20,6 +20,9 @@ enum {
 	KEY_PROCESS_OFFSET = 2,
 	SHARDS = 16,              /* so that one shard of the largest session fits in a reply */
 	STORE_ATTEMPTS_MAX = 100, /* a tick apart */
+	/* How long a deletion waits to share the commit of another call's record. If the node fails
+	 * meanwhile, the call is logged a second time. */
+	DELETION_DELAY_US = 200000,
 	SCAN_INTERVAL_US = 1000000,
 	/* How long a process must be absent before the first node recovers its records, and how
 	 * much longer each further node waits. */
@@ -36,7 +39,7 @@ static const struct session_id session = {
 enum entry_state {
 	ENTRY_STORING,  /* the key is being stored */
 	ENTRY_STORED,   /* the call may run */
-	ENTRY_SYNCING,  /* the call's line is in the writer's backlog */
+	ENTRY_SYNCING,  /* the call's line is in the writer's backlog, or was until recently */
 	ENTRY_DELETING, /* the key is being deleted */
 };
 
@@ -52,6 +55,7 @@ struct audit_entry {
 	void *arg;
 	bool recovered;                  /* the key belongs to another process */
 	uint64_t positions[AUDIT_FILES]; /* while SYNCING: its line ends at or before these */
+	int64_t logged_us;               /* while SYNCING: since when */
 	char key[KEY_SIZE];
 	struct buf line; /* while STORING */
 };
@@ -176,6 +180,29 @@ static void submit(struct audit_entry *e)
 		state_unset(state, &e->write, &key);
 }
 
+static bool is_durable(const struct audit_entry *e)
+{
+	for (size_t i = 0; i < AUDIT_FILES; i++) {
+		if (e->positions[i] > e->log->files[i].durable)
+			return false;
+	}
+	return true;
+}
+
+/* Delete the keys whose lines are durable. */
+static void delete_logged(struct write_ahead *wa)
+{
+	struct audit_entry *front;
+
+	while ((front = QUEUE_FIRST(struct audit_entry, &wa->syncing, wait_link)) != NULL &&
+	       is_durable(front)) {
+		front->state = ENTRY_DELETING;
+		front->attempts = 0;
+		queue_remove(&front->wait_link);
+		submit(front);
+	}
+}
+
 /* --- This process's calls -------------------------------------------------------------------- */
 
 /* The stored value is the record's line. If arguments must be sealed, that line lacks them, and is
@@ -208,6 +235,7 @@ struct audit_entry *write_ahead_begin(struct audit_log *log, const struct call_r
 	assert(e->line.len > 0); /* see entry_new() */
 	e->done = done;
 	e->arg = arg;
+	delete_logged(&log->write_ahead);
 	submit(e);
 	return e;
 }
@@ -228,6 +256,7 @@ void write_ahead_cancel(struct audit_entry *entry)
 static void delete_when_durable(struct audit_entry *entry)
 {
 	entry->state = ENTRY_SYNCING;
+	entry->logged_us = frontend_now_us(entry->log->gateway->frontend);
 	for (size_t i = 0; i < AUDIT_FILES; i++) {
 		struct line_writer *writer = entry->log->files[i].writer;
 
@@ -401,13 +430,16 @@ static void retry(struct audit_entry *e)
 	}
 }
 
-static bool is_durable(const struct audit_entry *e)
+static bool is_deletion_due(const struct audit_log *log)
 {
-	for (size_t i = 0; i < AUDIT_FILES; i++) {
-		if (e->positions[i] > e->log->files[i].durable)
-			return false;
-	}
-	return true;
+	const struct frontend *f = log->gateway->frontend;
+	const struct audit_entry *oldest =
+	    QUEUE_FIRST(struct audit_entry, &log->write_ahead.syncing, wait_link);
+
+	if (oldest == NULL)
+		return false;
+	return frontend_is_draining(f) || log->write_ahead.recovering > 0 ||
+	       frontend_now_us(f) - oldest->logged_us >= DELETION_DELAY_US;
 }
 
 void write_ahead_tick(struct audit_log *log)
@@ -416,9 +448,6 @@ void write_ahead_tick(struct audit_log *log)
 	struct queue due;
 	struct audit_entry *front;
 
-	while ((front = QUEUE_FIRST(struct audit_entry, &wa->syncing, wait_link)) != NULL &&
-	       is_durable(front))
-		delete_later(front);
 	/* Use a temporary queue, because commands that fail again rejoin the retry queue. */
 	queue_init(&due);
 	queue_move_all(&wa->retries, &due);
@@ -426,5 +455,7 @@ void write_ahead_tick(struct audit_log *log)
 		queue_remove(&front->wait_link);
 		retry(front);
 	}
+	if (is_deletion_due(log))
+		delete_logged(wa);
 	start_scan(log);
 }

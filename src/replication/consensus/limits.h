@@ -24,8 +24,8 @@ enum {
 	GROUP_COMMIT_INFLIGHT = 1,
 	/* Maximum batching delay, so that distant followers do not hold up the next entry. */
 	GROUP_COMMIT_DELAY_MAX_US = 1000,
-	/* How long deferred commands wait for another one. Far below REQUEST_RETRY_US. */
-	DEFERRED_DELAY_MAX_US = 10000,
+	/* How long deferred commands wait for another one. Below REQUEST_RETRY_US. */
+	DEFERRED_DELAY_MAX_US = 100000,
 	/* Suspend the batching delay after this many consecutive misses, which show that clients
 	 * submit without waiting for replies. */
 	GROUP_COMMIT_MISSES_MAX = 3,
