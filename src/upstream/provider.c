@@ -229,6 +229,7 @@ struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *
 	queue_init(&up->credential_waits);
 	queue_init(&up->awake);
 	queue_init(&up->dozing);
+	queue_init(&up->sleeping);
 	queue_init(&up->awaiting_turn);
 	queue_init(&up->turn_link);
 	for (size_t i = 0; i < UPSTREAM_OWNER_BUCKETS; i++)

@@ -35,15 +35,22 @@ static enum upstream_state derive_state(const struct upstream *up,
 	return listed ? UPSTREAM_IDLE : UPSTREAM_STARTING;
 }
 
+/* Sleeping instances have a client and no calls, and are too many to visit (instance/schedule.h).
+ */
 static bool count_instances(const struct upstream *up, struct upstream_stats *stats)
 {
-	bool any_ready = false;
+	const struct queue *const queues[] = {&up->awake, &up->dozing};
+	bool any_ready = up->n_sleeping_ready > 0;
 
-	QUEUE_EACH (const struct instance, inst, &up->instances, link) {
-		any_ready = any_ready || instance_is_ready(inst);
-		stats->processes += instance_is_running(inst);
-		stats->clients += inst->role == INSTANCE_ASSIGNED && instance_is_running(inst);
-		stats->calls += (unsigned)queue_length(&inst->calls);
+	stats->processes = stats->clients = (unsigned)up->n_sleeping_ready;
+	for (size_t i = 0; i < sizeof queues / sizeof queues[0]; i++) {
+		QUEUE_EACH (const struct instance, inst, queues[i], schedule.tick_link) {
+			any_ready = any_ready || instance_is_ready(inst);
+			stats->processes += instance_is_running(inst);
+			stats->clients +=
+			    inst->role == INSTANCE_ASSIGNED && instance_is_running(inst);
+			stats->calls += (unsigned)queue_length(&inst->calls);
+		}
 	}
 	return any_ready;
 }

@@ -297,10 +297,12 @@ json_t *upstream_subscriptions(struct provider *provider, const struct affinity_
 
 void upstream_roots_changed(struct provider *provider, const struct affinity_key *key)
 {
-	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
+	struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
 
-	if (inst != NULL && inst->role == INSTANCE_ASSIGNED && instance_is_running(inst))
-		mcp_client_roots_changed(inst->client);
+	if (inst == NULL || inst->role != INSTANCE_ASSIGNED || !instance_is_running(inst))
+		return;
+	mcp_client_roots_changed(inst->client);
+	schedule_wake(inst);
 }
 
 bool upstream_is_remote(const struct provider *provider)
@@ -315,8 +317,10 @@ void upstream_end_session(struct provider *provider, const struct affinity_key *
 	                            ? upstream_find_instance((struct upstream *)provider, key)
 	                            : NULL;
 
-	if (inst != NULL)
-		remote_session_end(inst);
+	if (inst == NULL)
+		return;
+	schedule_wake(inst);
+	remote_session_end(inst);
 }
 
 void upstream_end_recorded_session(struct provider *provider, const json_t *record)

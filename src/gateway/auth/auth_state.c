@@ -17,6 +17,7 @@
 
 enum {
 	RECHECK_INTERVAL_MS = 1000,
+	EXPIRY_HORIZON_MS = 300000, /* see auth_state.expiring */
 	/* How long streams stay open on a node that has no quorum. Outlasts an election. */
 	UNVERIFIABLE_AFTER_US = 3000000,
 	REVOKED_KEYS_MAX = 10000, /* that are remembered */
@@ -38,9 +39,14 @@ struct auth_state {
 	bool must_recheck;             /* the update in progress may end an open request */
 	json_t *issued;      /* the records of all keys that `keys` has held, as strings by ID */
 	bool blocks_changed; /* see auth_take_block_change() */
-	struct queue open;   /* authenticated requests that have an identity */
-	int64_t recheck_ms;  /* Unix time at which one of them may have lapsed */
-	int64_t serving_us;  /* when the node last accepted requests */
+	/* Authenticated requests that have an identity. Those in `expiring` expire before
+	 * horizon_ms, so that frequent expirations do not cause checks of all the others. */
+	struct queue open;
+	struct queue expiring;
+	int64_t horizon_ms;
+	int64_t open_expires_ms;     /* no request in `open` expires earlier */
+	int64_t recheck_ms;          /* Unix time at which one of them may have lapsed */
+	int64_t serving_us;          /* when the node last accepted requests */
 	struct replica_request read; /* confirms the tables for the requests in `confirming` */
 	struct queue confirming;
 	struct queue next_read; /* requests that arrived after that read began */
@@ -442,8 +448,11 @@ void auth_monitor(struct authentication *a)
 {
 	struct auth_state *s = a->gateway->auth;
 	const int64_t expires_ms = a->caller.identity.expires_ms;
+	const bool is_expiring = expires_ms != 0 && expires_ms < s->horizon_ms;
 
-	queue_push(&s->open, &a->link);
+	queue_push(is_expiring ? &s->expiring : &s->open, &a->link);
+	if (expires_ms != 0 && !is_expiring && expires_ms < s->open_expires_ms)
+		s->open_expires_ms = expires_ms;
 	if (expires_ms != 0 && expires_ms < s->recheck_ms)
 		s->recheck_ms = expires_ms;
 }
@@ -455,7 +464,7 @@ static bool is_unverifiable(const struct gateway *gw)
 }
 
 /* Ending one request may end others, so the list is consumed rather than traversed. */
-static void recheck_open_requests(struct gateway *gw)
+static void recheck_expiring_requests(struct gateway *gw)
 {
 	const int64_t earliest_ms = frontend_agreed_wall_ms(gw->frontend) + RECHECK_INTERVAL_MS;
 	const bool unverifiable = is_unverifiable(gw);
@@ -464,8 +473,8 @@ static void recheck_open_requests(struct gateway *gw)
 	struct authentication *a;
 
 	queue_init(&unchecked);
-	queue_move_all(&s->open, &unchecked);
-	s->recheck_ms = INT64_MAX;
+	queue_move_all(&s->expiring, &unchecked);
+	s->recheck_ms = s->open_expires_ms;
 	while ((a = QUEUE_FIRST(struct authentication, &unchecked, link)) != NULL) {
 		enum auth_lapse lapse = auth_find_lapse(a);
 
@@ -480,6 +489,14 @@ static void recheck_open_requests(struct gateway *gw)
 	}
 	if (s->recheck_ms < earliest_ms)
 		s->recheck_ms = earliest_ms;
+}
+
+static void recheck_open_requests(struct gateway *gw)
+{
+	gw->auth->horizon_ms = frontend_agreed_wall_ms(gw->frontend) + EXPIRY_HORIZON_MS;
+	gw->auth->open_expires_ms = INT64_MAX;
+	queue_move_all(&gw->auth->open, &gw->auth->expiring);
+	recheck_expiring_requests(gw);
 }
 
 /* --- Mirrors --------------------------------------------------------------------------------- */
@@ -760,9 +777,10 @@ void auth_state_open(struct gateway *gw)
 	last_use_init(&s->uses, gw->frontend, &last_use_table);
 	last_use_init(&s->key_uses, gw->frontend, &key_uses_table);
 	queue_init(&s->open);
+	queue_init(&s->expiring);
 	queue_init(&s->confirming);
 	queue_init(&s->next_read);
-	s->recheck_ms = INT64_MAX;
+	s->recheck_ms = s->open_expires_ms = INT64_MAX;
 	s->read.on_reply = on_table_read;
 	s->keys = (struct table_mirror){.table = &api_keys_table,
 	                                .on_row = on_key_row,
@@ -812,6 +830,17 @@ void auth_state_free(struct auth_state *s)
 	free(s);
 }
 
+static void recheck_if_due(struct gateway *gw)
+{
+	const int64_t now_ms = frontend_agreed_wall_ms(gw->frontend);
+
+	if (is_unverifiable(gw) ||
+	    (now_ms >= gw->auth->recheck_ms && now_ms >= gw->auth->horizon_ms))
+		recheck_open_requests(gw);
+	else if (now_ms >= gw->auth->recheck_ms)
+		recheck_expiring_requests(gw);
+}
+
 void auth_state_tick(struct gateway *gw)
 {
 	expire_table_waits(&gw->auth->confirming, frontend_now_us(gw->frontend));
@@ -820,12 +849,11 @@ void auth_state_tick(struct gateway *gw)
 	last_use_tick(&gw->auth->key_uses);
 	if (frontend_is_serving(gw->frontend))
 		gw->auth->serving_us = frontend_now_us(gw->frontend);
-	if (!queue_empty(&gw->auth->open) &&
-	    (frontend_agreed_wall_ms(gw->frontend) >= gw->auth->recheck_ms || is_unverifiable(gw)))
-		recheck_open_requests(gw);
+	if (!queue_empty(&gw->auth->open) || !queue_empty(&gw->auth->expiring))
+		recheck_if_due(gw);
 }
 
 void auth_schedule_recheck(struct gateway *gw)
 {
-	gw->auth->recheck_ms = INT64_MIN;
+	gw->auth->recheck_ms = gw->auth->horizon_ms = INT64_MIN;
 }

@@ -114,6 +114,9 @@ struct upstream {
 	struct queue awake;
 	struct queue dozing;
 	size_t n_dozing;
+	struct queue sleeping;
+	size_t n_sleeping;
+	size_t n_sleeping_ready; /* the others are stopped */
 	struct queue awaiting_turn;
 	struct queue turn_link; /* in set->awaiting_turn, or unlinked */
 

@@ -26,19 +26,27 @@ static void stop_awaiting_turn(struct instance *inst)
 		queue_remove(&inst->upstream->turn_link);
 }
 
+static void leave_queue(struct instance *inst)
+{
+	struct upstream *up = inst->upstream;
+
+	up->n_dozing -= inst->schedule.state == SCHEDULE_DOZING;
+	up->n_sleeping -= inst->schedule.state == SCHEDULE_SLEEPING;
+	up->n_sleeping_ready -= inst->schedule.sleeps_ready;
+	inst->schedule.sleeps_ready = false;
+	queue_remove(&inst->schedule.tick_link);
+}
+
 void schedule_remove(struct instance *inst)
 {
-	if (inst->schedule.state == SCHEDULE_DOZING)
-		inst->upstream->n_dozing--;
-	queue_remove(&inst->schedule.tick_link);
+	leave_queue(inst);
 	stop_awaiting_turn(inst);
 }
 
-static void end_doze(struct instance *inst)
+static void end_rest(struct instance *inst)
 {
-	inst->upstream->n_dozing--;
+	leave_queue(inst);
 	inst->schedule.state = SCHEDULE_AWAKE;
-	queue_remove(&inst->schedule.tick_link);
 	queue_push(&inst->upstream->awake, &inst->schedule.tick_link);
 	/* No call has waited for input meanwhile. */
 	inst->input_watched_ms = inst->upstream->set->last_tick_ms;
@@ -46,21 +54,36 @@ static void end_doze(struct instance *inst)
 
 void schedule_wake(struct instance *inst)
 {
-	if (inst->schedule.state == SCHEDULE_DOZING)
-		end_doze(inst);
+	if (inst->schedule.state == SCHEDULE_DOZING || inst->schedule.state == SCHEDULE_SLEEPING)
+		end_rest(inst);
 	if (inst->schedule.state == SCHEDULE_AWAKE)
 		inst->schedule.awake_ticks = AWAKE_TICKS;
 }
 
+/* End the rest of those instances in a queue of length n whose last tick was at until_ms or before.
+ */
+static void end_rests(struct queue *resting, size_t n, int64_t until_ms)
+{
+	size_t left = DUE_MIN + n / DUE_DIVISOR;
+
+	QUEUE_EACH (struct instance, inst, resting, schedule.tick_link) {
+		if (inst->schedule.ticked_ms > until_ms || left-- == 0)
+			break;
+		end_rest(inst);
+	}
+}
+
+/* A node without a quorum must soon release the streams of its sessions (remote_session.c). */
+static bool lacks_quorum(const struct upstream_set *set, int64_t now_ms)
+{
+	return set->ops.is_serving != NULL && now_ms - set->serving_ms >= DOZE_MS;
+}
+
 void schedule_collect_due(struct upstream *up, int64_t now_ms, struct queue *ret_due)
 {
-	size_t left = DUE_MIN + up->n_dozing / DUE_DIVISOR;
-
-	QUEUE_EACH (struct instance, inst, &up->dozing, schedule.tick_link) {
-		if (now_ms - inst->schedule.ticked_ms < DOZE_MS || left-- == 0)
-			break;
-		end_doze(inst);
-	}
+	end_rests(&up->dozing, up->n_dozing, now_ms - DOZE_MS);
+	end_rests(&up->sleeping, up->n_sleeping,
+	          lacks_quorum(up->set, now_ms) ? now_ms : now_ms - SLEEP_MS);
 	queue_init(ret_due);
 	queue_move_all(&up->awake, ret_due);
 }
@@ -76,19 +99,34 @@ struct instance *schedule_begin_tick(struct queue *due)
 	return inst;
 }
 
-void schedule_end_tick(struct instance *inst, int64_t now_ms, bool may_doze)
+void schedule_end_tick(struct instance *inst, int64_t now_ms, enum schedule_state rest)
 {
 	struct instance_schedule *schedule = &inst->schedule;
-	const bool dozes = may_doze && schedule->awake_ticks == 0;
+	struct upstream *up = inst->upstream;
 
-	if (schedule->awake_ticks > 0)
+	if (schedule->awake_ticks > 0) {
 		schedule->awake_ticks--;
-	if (dozes)
-		inst->upstream->n_dozing++;
+		schedule->woken_ms = now_ms;
+		rest = SCHEDULE_AWAKE;
+	}
+	/* An event can also start timers of several seconds, such as those of retries. */
+	if (rest == SCHEDULE_SLEEPING &&
+	    (now_ms - schedule->woken_ms < SLEEP_MS || lacks_quorum(up->set, now_ms)))
+		rest = SCHEDULE_DOZING;
 	schedule->has_turn = false;
 	schedule->ticked_ms = now_ms;
-	schedule->state = dozes ? SCHEDULE_DOZING : SCHEDULE_AWAKE;
-	queue_push(dozes ? &inst->upstream->dozing : &inst->upstream->awake, &schedule->tick_link);
+	schedule->state = rest;
+	if (rest == SCHEDULE_SLEEPING) {
+		schedule->sleeps_ready = instance_is_ready(inst);
+		up->n_sleeping++;
+		up->n_sleeping_ready += schedule->sleeps_ready;
+		queue_push(&up->sleeping, &schedule->tick_link);
+	} else if (rest == SCHEDULE_DOZING) {
+		up->n_dozing++;
+		queue_push(&up->dozing, &schedule->tick_link);
+	} else {
+		queue_push(&up->awake, &schedule->tick_link);
+	}
 }
 
 /* --- Turns ------------------------------------------------------------------------------------ */

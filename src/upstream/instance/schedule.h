@@ -1,7 +1,8 @@
 /* When instances get their ticks, and when idle ones may do work that no call waits for. No I/O.
  *
  * A node has thousands of instances, and most of them wait for their next call. Those doze: they
- * get one tick per second, until an event wakes them.
+ * get one tick per second, until an event wakes them. A client's instance that has no process and
+ * nothing to do sleeps instead. It gets one tick per ten seconds, which checks its user's access.
  *
  * One event, such as a server's list_changed, can give all of them the same chore. A node does
  * only a few chores per tick. The other instances wait for their turn, in the order of their
@@ -30,19 +31,24 @@ enum chore {
 enum {
 	CHORE_COST_PER_TICK = 20,
 	DISCOVERIES_PER_TICK = 5,
-	DOZE_MS = 1000, /* between the ticks of a dozing instance */
+	DOZE_MS = 1000,   /* between the ticks of a dozing instance */
+	SLEEP_MS = 10000, /* and of a sleeping one */
 };
+
+enum schedule_state { SCHEDULE_AWAKE, SCHEDULE_TICKING, SCHEDULE_DOZING, SCHEDULE_SLEEPING };
 
 /* The part of an instance that schedule.c manages. */
 struct instance_schedule {
-	struct queue tick_link; /* in upstream.awake or upstream.dozing */
+	struct queue tick_link; /* in upstream.awake, .dozing or .sleeping */
 	struct queue turn_link; /* in upstream.awaiting_turn, or unlinked */
-	enum { SCHEDULE_AWAKE, SCHEDULE_TICKING, SCHEDULE_DOZING } state;
+	enum schedule_state state;
 	unsigned awake_ticks; /* that must pass before it may doze */
 	int64_t ticked_ms;
-	enum chore chore; /* for which it awaits a turn */
-	bool skips_turns; /* it had calls when its URL was last withdrawn */
-	bool has_turn;    /* until the end of its next tick */
+	int64_t woken_ms;  /* its last tick before it began to doze */
+	bool sleeps_ready; /* it is counted in upstream.n_sleeping_ready */
+	enum chore chore;  /* for which it awaits a turn */
+	bool skips_turns;  /* it had calls when its URL was last withdrawn */
+	bool has_turn;     /* until the end of its next tick */
 };
 
 /* Add a new instance, which is awake. */
@@ -70,7 +76,8 @@ void schedule_collect_due(struct upstream *up, int64_t now_ms, struct queue *ret
 /* Remove the next instance from that queue and return it, or NULL. After its tick, either free it
  * or call schedule_end_tick(). */
 struct instance *schedule_begin_tick(struct queue *due);
-/* End the instance's tick. It dozes if may_doze is set and it has not been woken recently. */
-void schedule_end_tick(struct instance *inst, int64_t now_ms, bool may_doze);
+/* End the instance's tick. It rests as deeply as `rest` allows, unless it has been woken recently.
+ */
+void schedule_end_tick(struct instance *inst, int64_t now_ms, enum schedule_state rest);
 
 #endif

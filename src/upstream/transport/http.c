@@ -138,6 +138,7 @@ static void on_complete(struct http_pool_user *user, uint64_t request_id, const 
 	INPUT_SCOPE(output_source(http));
 
 	mcp_http_on_complete(http->protocol, now_ms(http), request_id, failure, sent);
+	http->ops.on_exchange_end(http->ops.arg);
 }
 
 /* --- State machine actions ------------------------------------------------------------------- */

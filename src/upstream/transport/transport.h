@@ -49,6 +49,9 @@ struct transport_ops {
 	/* HTTP only: the upstream has answered the current instance_owner.token with 401. No
 	 * request starts until transport_http_resume(). Must not close the transport. */
 	void (*on_token_rejected)(void *arg);
+	/* HTTP only: an exchange, such as the GET stream, has ended, which may leave work for
+	 * transport_tick(). Must not use the transport. */
+	void (*on_exchange_end)(void *arg);
 };
 
 /* Methods of an upstream transport implementation (stdio or HTTP), called through the transport_*()

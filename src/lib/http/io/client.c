@@ -58,8 +58,9 @@ struct http_client {
 	struct queue ready;   /* sockets that wait for a time slice, oldest first */
 	uint64_t spent_ns;    /* of the current one */
 	struct queue transfers;
-	struct queue pending; /* transfers with callbacks to run */
-	size_t decoded;       /* bytes decompressed since callbacks last ran */
+	struct queue unanswered; /* those transfers whose headers have not been delivered */
+	struct queue pending;    /* transfers with callbacks to run */
+	size_t decoded;          /* bytes decompressed since callbacks last ran */
 	bool paused;
 	bool draining; /* close after the last transfer finishes */
 
@@ -71,6 +72,7 @@ struct http_client {
 /* One in-flight HTTP request and its response. */
 struct http_transfer {
 	struct queue link;
+	struct queue unanswered_link;
 	struct queue id_link;
 	struct queue arg_link;
 	struct queue pending_link; /* in client->pending, or unlinked */
@@ -136,6 +138,7 @@ static void transfer_free(struct http_transfer *t)
 	curl_slist_free_all(t->dns_eviction);
 	free(t->first_error);
 	queue_remove(&t->link);
+	queue_remove(&t->unanswered_link);
 	queue_remove(&t->id_link);
 	queue_remove(&t->arg_link);
 	queue_remove(&t->pending_link);
@@ -317,6 +320,8 @@ static void run_transfer_callbacks(struct http_transfer *t)
 	if (t->headers_received && !t->headers_delivered && t->arg != NULL)
 		deliver_headers(&ops, t);
 	t->headers_delivered = t->headers_received;
+	if (t->headers_delivered)
+		queue_remove(&t->unanswered_link);
 	if (body.len > 0 && t->arg != NULL)
 		ops.on_body(t->arg, t->id, body.base, body.len);
 	buf_close(&body);
@@ -694,7 +699,7 @@ static void abandon_if_silent(struct http_client *c, curl_socket_t fd)
 	if (!net_socket_is_silent(fd, c->config.connect_timeout_ms) ||
 	    !net_socket_addresses(fd, &local, &remote))
 		return;
-	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
+	QUEUE_EACH (struct http_transfer, t, &c->unanswered, unanswered_link) {
 		if (!is_overdue(t) || get_info_long(t, CURLINFO_LOCAL_PORT) != address_port(&local))
 			continue;
 		if (is_open) /* libcurl would keep an HTTP/2 connection in its pool */
@@ -722,18 +727,16 @@ static void on_stall_check(uv_timer_t *timer)
 	struct http_client *c = timer->data;
 	struct socket_watcher *s;
 	struct queue unchecked; /* libcurl may remove any of them meanwhile */
-	bool has_waiting = false;
 	bool has_overdue = false;
 
 	queue_init(&unchecked);
-	QUEUE_EACH (const struct http_transfer, t, &c->transfers, link) {
+	QUEUE_EACH (const struct http_transfer, t, &c->unanswered, unanswered_link) {
 		wake_if_connecting(t);
-		has_waiting = has_waiting || !t->headers_received;
 		has_overdue = has_overdue || is_overdue(t);
 	}
 	if (has_overdue && ++c->overdue_checks % CHECKS_PER_SCAN == 0)
 		queue_move_all(&c->sockets, &unchecked);
-	if (!has_waiting)
+	if (queue_empty(&c->unanswered))
 		(void)uv_timer_stop(timer);
 	while ((s = QUEUE_FIRST(struct socket_watcher, &unchecked, link)) != NULL) {
 		queue_remove(&s->link);
@@ -1092,6 +1095,7 @@ enum status http_client_send(struct http_client *c, const struct http_client_req
 	buf_init(&t->body, SIZE_MAX);
 	queue_init(&t->pending_link);
 	queue_push(&c->transfers, &t->link);
+	queue_push(&c->unanswered, &t->unanswered_link);
 	queue_push(&c->by_id[t->id % TRANSFER_BUCKETS], &t->id_link);
 	queue_push(bucket_of_arg(c, t->arg), &t->arg_link);
 	if (uv_is_active((uv_handle_t *)&c->stall_timer) == 0)
@@ -1172,6 +1176,7 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 	c->ops = *ops;
 	c->loop = loop;
 	queue_init(&c->transfers);
+	queue_init(&c->unanswered);
 	queue_init(&c->pending);
 	queue_init(&c->ready);
 	queue_init(&c->sockets);

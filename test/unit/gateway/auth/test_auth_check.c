@@ -39,6 +39,7 @@ static struct fixture {
 	struct replica_request *read;  /* the pending confirmed read, or NULL */
 	struct replica_request *write; /* the latest write to a table, or NULL */
 	int64_t now_us;
+	int64_t elapsed_ms; /* on the agreed clock, since NOW_MS */
 	bool is_fenced;
 	bool is_local;
 	bool is_page;
@@ -76,7 +77,7 @@ int64_t __wrap_frontend_now_us(const struct frontend *f)
 int64_t __wrap_frontend_agreed_wall_ms(const struct frontend *f)
 {
 	(void)f;
-	return NOW_MS;
+	return NOW_MS + fixture.elapsed_ms;
 }
 
 int64_t __wrap_frontend_wall_ms(const struct frontend *f)
@@ -667,6 +668,34 @@ TEST(login_takes_groups_only_from_a_later_sign_in_of_its_own_account)
 		assert_true(auth_update_groups(&fixture.gateway, &login, identity));
 		assert_int_equal(json_object_get(identity, "groups") != NULL, cases[i].is_taken);
 	}
+}
+
+/* Check all requests lead_ms before the token expires, and then pass its expiration. */
+static void assert_expires_after_check(int64_t lead_ms)
+{
+	int64_t lifetime_ms;
+
+	assert_int_equal(check(bearer(fixture.token)), AUTH_VALID_USER);
+	lifetime_ms = fixture.request.caller.identity.expires_ms - NOW_MS;
+	fixture.elapsed_ms = lifetime_ms - lead_ms;
+	auth_schedule_recheck(&fixture.gateway);
+	auth_state_tick(&fixture.gateway);
+	fixture.elapsed_ms = lifetime_ms - 1;
+	auth_state_tick(&fixture.gateway);
+	assert_int_equal(fixture.lapse, LAPSE_NONE);
+	fixture.elapsed_ms++;
+	auth_state_tick(&fixture.gateway);
+	assert_int_equal(fixture.lapse, LAPSE_EXPIRED);
+}
+
+TEST(open_request_expires_soon_after_a_check)
+{
+	assert_expires_after_check(2000);
+}
+
+TEST(open_request_expires_long_after_a_check)
+{
+	assert_expires_after_check(600000);
 }
 
 TEST(open_request_ends_without_a_quorum)

@@ -17,8 +17,10 @@
 #include "upstream/instance/pinning.h"
 #include "upstream/instance/state.h"
 #include "upstream/reload.h"
+#include "upstream/stats.h"
 #include "upstream/transport/http.h"
 #include "upstream/transport/transport.h"
+#include "upstream/upstream.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
@@ -259,14 +261,61 @@ TEST(dozing_instance_loses_access_after_four_checks)
 
 TEST(idle_session_is_checked_every_ten_seconds)
 {
-	(void)run(10 * TICKS_PER_S, &f.checks);
+	(void)run(25 * TICKS_PER_S, &f.checks);
 	f.checks = f.ticks = 0;
 	(void)run(20 * TICKS_PER_S, &f.checks);
 	assert_int_equal(f.checks, 2 * (HERD + 1));
-	assert_int_equal(f.ticks, 20 * (HERD + 1));
+	assert_int_equal(f.ticks, 2 * (HERD + 1));
 	f.is_denied = true;
 	(void)run(13 * TICKS_PER_S, &f.stops);
 	assert_int_equal(f.stops, HERD + 1);
+}
+
+static void fall_asleep(void)
+{
+	(void)run(25 * TICKS_PER_S, &f.ticks);
+	assert_int_equal(f.popular->n_sleeping, HERD);
+	f.ticks = 0;
+}
+
+static unsigned count_sessions(void)
+{
+	struct upstream_stats stats;
+
+	upstream_get_stats(f.popular, &stats);
+	assert_int_equal(stats.clients, stats.processes);
+	return stats.clients;
+}
+
+TEST(sleeping_session_is_counted_and_ends_at_once)
+{
+	fall_asleep();
+	assert_int_equal(count_sessions(), HERD);
+	instance_retire(f.sessions[0].inst);
+	instance_detach(f.sessions[1].inst);
+	tick();
+	assert_int_equal(f.stops, 2);
+	assert_int_equal(count_sessions(), HERD - 2);
+}
+
+TEST(change_of_roots_wakes_a_session)
+{
+	fall_asleep();
+	upstream_roots_changed(&f.popular->provider, &f.sessions[0].inst->owner);
+	assert_int_equal(f.popular->n_sleeping, HERD - 1);
+}
+
+static bool is_serving(UNUSED void *arg)
+{
+	return false;
+}
+
+TEST(sessions_do_not_sleep_without_a_quorum)
+{
+	fall_asleep();
+	f.set->ops.is_serving = is_serving;
+	(void)run(2 * TICKS_PER_S, &f.ticks);
+	assert_int_equal(f.popular->n_sleeping, 0);
 }
 
 TEST(single_change_is_fetched_in_the_next_tick)
