@@ -1,11 +1,15 @@
 """MCP client behavior when nodes are partitioned, paused or restarted."""
 
+import json
+import os
+import subprocess
+
 import pytest
 
 import sse
 from curl import curl_mcp, open_session
 from lab import WAIT_TIMEOUT_S, wait_until
-from mcp import Client, Tools
+from mcp import CLIENTS, NODE, PORT, Client, Tools
 
 
 def call(number, name, **arguments):
@@ -81,6 +85,25 @@ def test_idle_streams_slow_down_without_quorum():
             other.kill9()
         wait_until(lambda: delay_ms("00000000-0") > 2000, WAIT_TIMEOUT_S, "the delay has grown")
         assert delay_ms("80000001-1") == 200
+
+
+def test_one_delay_serves_calls_and_idle_streams():
+    """the TypeScript SDK resumes a call within a second, and otherwise waits for its turn"""
+    if not os.path.exists(NODE):
+        pytest.skip("the official clients are not installed: tools/deps/node.sh")
+    with Tools() as lab:
+        urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
+        gate = os.path.join(lab.directory, "gate")
+        output = subprocess.check_output(
+            [NODE, "broken_streams.mjs", gate, *urls], cwd=CLIENTS, env={}, timeout=180
+        )
+        seen = json.loads(output)
+        assert seen["idle"] > 1000  # it is behind 144 others, which return at 120 per second
+        assert seen["call_beside_ended_call"] == 400
+        assert seen["call_after_idle_stream_reopened"] == 400
+        assert seen["result"] == "done"
+        assert seen["idle_after_calls"] > 1000
+        assert sorted(lab.written()) == ["beside", "once"]
 
 
 @pytest.mark.partitions

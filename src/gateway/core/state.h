@@ -25,6 +25,7 @@ struct revision_changes;
 struct revision_files;
 struct revision_store;
 struct telemetry;
+struct reconnections;
 struct transport;
 struct upstream_config_watch;
 
@@ -85,6 +86,7 @@ struct gateway {
 	struct call_table *calls;
 	struct transport *transport;
 	struct listeners *listeners;
+	struct reconnections *reconnections;
 };
 
 /* Name of the gateway among the services of the HTTP thread. */

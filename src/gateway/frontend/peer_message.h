@@ -14,6 +14,7 @@ enum peer_handler {
 	PEER_HANDLER_NONE,
 	PEER_HANDLER_BLOCKED,       /* gateway/frontend/peers.c, which calls on_peer_blocked */
 	PEER_HANDLER_CALL,          /* gateway/call/forwarded.h */
+	PEER_HANDLER_RECONNECTION,  /* gateway/transport/reconnection.h */
 	PEER_HANDLER_ADVERTISEMENT, /* gateway/placement/policy.c */
 	PEER_HANDLER_ASSIGNMENT,    /* gateway/placement/placement.c */
 	PEER_HANDLER_HOME,          /* gateway/placement/home_search.c */
@@ -38,6 +39,7 @@ enum peer_handler {
 	X(FORWARD_RESPONSE, 'e', CALL)                 \
 	X(FORWARD_GONE, 'g', CALL)                     \
 	X(FORWARD_CANCELED, 'x', CALL)                 \
+	X(BUSY_SESSIONS, 'R', RECONNECTION)            \
 	X(PLACEMENT_ADVERTISEMENT, 'P', ADVERTISEMENT) \
 	X(PLACEMENT_ASSIGNMENT, 'A', ASSIGNMENT)       \
 	X(HOME_QUERY, 'H', HOME)                       \

@@ -7,6 +7,7 @@
 #include "gateway/revision/store.h"
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/listener.h"
+#include "gateway/transport/reconnection.h"
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
@@ -17,7 +18,7 @@ static int unavailable_retry_ms(const struct mcp_request *request)
 {
 	const bool carries_results = request->legacy_sse || request->last_event.stream != 0;
 
-	return carries_results ? UNAVAILABLE_RETRY_MIN_MS : listeners_retry_ms(request->gateway);
+	return carries_results ? UNAVAILABLE_RETRY_MIN_MS : reconnection_refusal_ms(request);
 }
 
 static void on_stream_events(struct replica_request *follow, const struct ipc_reply *reply)
@@ -39,10 +40,11 @@ static void on_stream_events(struct replica_request *follow, const struct ipc_re
 			return;
 		}
 	} else {
-		/* An event ID and a delay make the client resume on another node. */
+		/* An event ID makes the client resume on another node. Unless the stream carries
+		 * results, the client already has the right delay. */
 		if (reply->outcome == IPC_REJECTED && mcp_supports_priming(response->version))
 			response_send_event(response, &position,
-			                    unavailable_retry_ms(response->request),
+			                    response->names_session ? UNAVAILABLE_RETRY_MIN_MS : -1,
 			                    (struct bytes_view){NULL, 0});
 		response_close(response);
 		return;
@@ -109,7 +111,7 @@ static void open_session_stream(struct response *response, struct ipc_session st
 	if (request->legacy_sse)
 		legacy_sse_send_endpoint(response, &position);
 	else if (mcp_supports_priming(response->version))
-		response_send_event(response, &position, listeners_retry_ms(response->gateway),
+		response_send_event(response, &position, idle_stream_take_delay_ms(&listener->idle),
 		                    (struct bytes_view){NULL, 0});
 	listeners_send_pending(response->gateway);
 	change_listener_invalidate_resources(listener, stored);

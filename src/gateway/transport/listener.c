@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
@@ -26,20 +25,13 @@ enum {
 	/* A client responds to a notification by fetching its lists, which can be megabytes. */
 	NOTIFICATIONS_PER_TICK = 3,
 	REVIEWS_PER_TICK = 100,
-	/* Each reconnection costs two TLS handshakes, which must leave time for the calls. */
-	RECONNECTS_PER_STEP = 12,
-	RECONNECT_STEP_MS = 100,
-	RETRY_MAX_MS = 30000,
-	LONG_OUTAGE_MS = 20000, /* the delay stops growing, at 10 to 25 seconds */
+	SCANS_PER_TICK = 100,
 };
 
 struct listeners {
-	struct queue all;
+	struct queue all;                         /* by scanned_us */
 	struct queue by_session[GATEWAY_BUCKETS]; /* those without a filter */
-	bool unflushed; /* a listener has yet to read or restore its subscriptions */
-	int64_t scanned_us;
-	int64_t serving_us; /* when the node last served, or its first tick */
-	size_t count;
+	struct queue unflushed; /* those that have yet to read or restore their subscriptions */
 	struct queue review_queue;
 	struct queue notification_queue;
 	unsigned notifications_left; /* until the next tick */
@@ -48,14 +40,13 @@ struct listeners {
 /* A client without priming events learns its reconnection delay from the notification with an ID
  * that each of its streams gets. The stream of an HTTP+SSE client also carries results, so it
  * should reconnect at once. Returns -1 for no delay. */
-static int retry_for_notification(const struct change_listener *listener,
-                                  const struct sse_event_id *id)
+static int retry_for_notification(struct change_listener *listener, const struct sse_event_id *id)
 {
 	const struct response *response = listener->response;
 
 	if (id == NULL || response->names_session || mcp_supports_priming(response->version))
 		return -1;
-	return listeners_retry_ms(listener->gateway);
+	return idle_stream_take_delay_ms(&listener->idle);
 }
 
 /* id may be NULL. Takes ownership of params, which may also be NULL. */
@@ -112,10 +103,16 @@ static struct bytes_view view_of_target(const json_t *target)
 
 /* --- Sending subscriptions to instances ------------------------------------------------------ */
 
+static void flush_later(struct change_listener *listener)
+{
+	if (queue_empty(&listener->flush_link))
+		queue_push(&listener->gateway->listeners->unflushed, &listener->flush_link);
+}
+
 static void schedule_restore(struct change_listener *listener, int64_t delay_us)
 {
 	listener->restore_us = frontend_now_us(listener->gateway->frontend) + delay_us;
-	listener->gateway->listeners->unflushed = true;
+	flush_later(listener);
 }
 
 static void on_subscriptions_sent(struct notice_group *notices, enum status st)
@@ -228,7 +225,7 @@ static void on_subscriptions(struct replica_request *a, const struct ipc_reply *
 	if (reply->outcome == IPC_REJECTED) {
 		if (restoring)
 			schedule_restore(listener, 0);
-		listener->gateway->listeners->unflushed = true;
+		flush_later(listener);
 		return;
 	}
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &from) == ST_OK) {
@@ -254,7 +251,7 @@ static void restore_if_due(struct change_listener *listener)
 		return;
 	if (listener->restore_us > frontend_now_us(listener->gateway->frontend) ||
 	    listener->session_read.id != 0) {
-		listener->gateway->listeners->unflushed = true;
+		flush_later(listener);
 		return;
 	}
 	listener->restore_us = 0;
@@ -268,11 +265,16 @@ static void restore_if_due(struct change_listener *listener)
 /* Restore subscriptions, and send the resource updates that the listeners have collected. */
 static void flush_listeners(struct gateway *gw)
 {
-	gw->listeners->unflushed = false;
-	QUEUE_EACH (struct change_listener, listener, &gw->listeners->all, link) {
+	struct change_listener *listener;
+	struct queue due; /* a listener that must wait joins the other queue again */
+
+	queue_init(&due);
+	queue_move_all(&gw->listeners->unflushed, &due);
+	while ((listener = QUEUE_FIRST(struct change_listener, &due, flush_link)) != NULL) {
 		const char *uri;
 		json_t *target;
 
+		queue_remove(&listener->flush_link);
 		restore_if_due(listener);
 		if (listener->changed_uris == NULL)
 			continue;
@@ -301,6 +303,7 @@ static void collect_changed_uri(struct change_listener *listener, const char *up
 	if (buf_status(&target) == ST_OK)
 		(void)json_object_setn_new_nocheck(
 		    listener->changed_uris, (const char *)target.base, target.len, json_true());
+	flush_later(listener);
 }
 
 void change_listener_invalidate_resources(struct change_listener *listener,
@@ -610,6 +613,7 @@ void listeners_new(struct gateway *gw)
 {
 	gw->listeners = xcalloc(1, sizeof *gw->listeners);
 	queue_init(&gw->listeners->all);
+	queue_init(&gw->listeners->unflushed);
 	queue_init(&gw->listeners->review_queue);
 	queue_init(&gw->listeners->notification_queue);
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
@@ -647,35 +651,43 @@ static void trim_delivered(struct change_listener *listener)
 	}
 }
 
-/* Reading a session renews its TTL. */
-static void refresh_sessions(struct gateway *gw, int64_t now_us)
+static void scan_listener(struct change_listener *listener, int64_t now_us)
 {
-	gw->listeners->scanned_us = now_us;
-	QUEUE_EACH (struct change_listener, listener, &gw->listeners->all, link) {
-		trim_delivered(listener);
-		advance_position(listener);
-		if (listener->filter != NULL ||
-		    now_us - listener->refreshed_us < SESSION_REFRESH_US)
-			continue;
-		listener->refreshed_us = now_us;
-		read_subscriptions(listener);
+	trim_delivered(listener);
+	advance_position(listener);
+	if (listener->filter != NULL)
+		return;
+	idle_stream_advance(&listener->idle);
+	if (now_us - listener->refreshed_us < SESSION_REFRESH_US)
+		return;
+	listener->refreshed_us = now_us;
+	read_subscriptions(listener); /* reading a session renews its TTL */
+}
+
+static void scan_next_listeners(struct listeners *listeners, int64_t now_us)
+{
+	for (unsigned i = 0; i < SCANS_PER_TICK; i++) {
+		struct change_listener *listener =
+		    QUEUE_FIRST(struct change_listener, &listeners->all, link);
+
+		if (listener == NULL || now_us - listener->scanned_us < REFRESH_SCAN_US)
+			return;
+		listener->scanned_us = now_us;
+		queue_remove(&listener->link);
+		queue_push(&listeners->all, &listener->link);
+		scan_listener(listener, now_us);
 	}
 }
 
 void listeners_tick(struct gateway *gw)
 {
-	const int64_t now_us = frontend_now_us(gw->frontend);
 	const bool is_busy = frontend_is_busy(gw->frontend);
 
-	if (frontend_is_serving(gw->frontend) || gw->listeners->serving_us == 0)
-		gw->listeners->serving_us = now_us;
 	review_next_listeners(gw->listeners);
 	gw->listeners->notifications_left = is_busy ? 1 : NOTIFICATIONS_PER_TICK;
 	listeners_send_pending(gw);
-	if (gw->listeners->unflushed)
-		flush_listeners(gw);
-	if (now_us - gw->listeners->scanned_us >= REFRESH_SCAN_US)
-		refresh_sessions(gw, now_us);
+	flush_listeners(gw);
+	scan_next_listeners(gw->listeners, frontend_now_us(gw->frontend));
 }
 
 static void free_listener(struct cleanup *cleanup)
@@ -685,7 +697,8 @@ static void free_listener(struct cleanup *cleanup)
 	queue_remove(&listener->link);
 	queue_remove(&listener->session_link);
 	queue_remove(&listener->pending_link);
-	listener->gateway->listeners->count--;
+	queue_remove(&listener->flush_link);
+	idle_stream_close(&listener->idle);
 	frontend_cancel_request(listener->gateway->frontend, &listener->follow);
 	frontend_cancel_request(listener->gateway->frontend, &listener->session_read);
 	notice_group_cancel(&listener->notices);
@@ -722,16 +735,19 @@ struct change_listener *change_listener_open(struct response *response, json_t *
 	response->source = &listener->cleanup;
 	response->request->client.listening = true;
 	queue_push(&response->gateway->listeners->all, &listener->link);
-	response->gateway->listeners->count++;
+	listener->scanned_us = frontend_now_us(frontend);
+	queue_init(&listener->flush_link);
 	queue_init(&listener->session_link);
 	queue_init(&listener->pending_link);
 	response_start_sse(response);
-	if (filter == NULL)
+	if (filter == NULL) {
 		queue_push(session_bucket(response->gateway, &listener->cursor.session),
 		           &listener->session_link);
-	else
+		idle_stream_open(&listener->idle, response->request);
+	} else {
 		send_notification(listener, NULL, "notifications/subscriptions/acknowledged",
 		                  json_pack("{s:O}", "notifications", filter));
+	}
 	catalog_changes_tick(response->gateway);
 	return listener;
 }
@@ -746,28 +762,6 @@ struct change_listener *change_listener_of_session(const struct gateway *gw,
 			return listener;
 	}
 	return NULL;
-}
-
-/* Return for how long this node has been unable to serve, up to LONG_OUTAGE_MS. */
-static int64_t outage_length_ms(const struct gateway *gw)
-{
-	const int64_t serving_us = gw->listeners->serving_us;
-
-	if (frontend_is_serving(gw->frontend) || serving_us == 0)
-		return 0;
-	return MIN((frontend_now_us(gw->frontend) - serving_us) / 1000, LONG_OUTAGE_MS);
-}
-
-int listeners_retry_ms(const struct gateway *gw)
-{
-	const int64_t outage_ms = outage_length_ms(gw);
-	const int64_t shortest_ms = MAX(SSE_RETRY_MS, outage_ms / 2);
-	const int64_t pacing_ms =
-	    (int64_t)(gw->listeners->count / RECONNECTS_PER_STEP) * RECONNECT_STEP_MS;
-	const int64_t longest_ms = MAX(shortest_ms + pacing_ms, outage_ms * 5 / 4);
-	const int64_t choices = MIN(longest_ms, RETRY_MAX_MS) - shortest_ms + 1;
-
-	return (int)(shortest_ms + (int64_t)(frontend_random(gw->frontend) % (uint64_t)choices));
 }
 
 size_t listeners_count_targets(const struct gateway *gw, uint64_t principal)

@@ -9,6 +9,7 @@
 #include "gateway/catalog/list_version.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/placement/outbox.h"
+#include "gateway/transport/reconnection.h"
 #include "gateway/transport/request.h"
 #include "lib/base/json.h"
 
@@ -25,11 +26,14 @@ struct change_listener {
 	struct replica_request follow; /* waits for events on the session's stream (get.c) */
 	struct stream_cursor cursor;   /* of that stream */
 	size_t delivered_bytes;        /* of that stream, that no trim is planned for */
+	struct idle_stream idle;       /* zeroed if there is a filter */
 
 	/* Private: */
 	struct cleanup cleanup;
 	struct queue link;
+	int64_t scanned_us;
 	struct queue session_link;
+	struct queue flush_link;
 	json_t *changed_uris;                /* set of changed targets to report; may be NULL */
 	struct replica_request session_read; /* keeps the session alive; reads subscriptions */
 	int64_t refreshed_us;
@@ -93,14 +97,6 @@ void listeners_send_pending(struct gateway *gw);
 
 /* Return the ID for an event at the cursor of a session's stream. */
 struct sse_event_id change_listener_event_id(const struct change_listener *listener);
-
-/* Return the delay, in milliseconds, before the client of a Streamable HTTP session reopens its
- * idle stream (the SSE field "retry"). Streams that carry results must not use it.
- *
- * It is random, and its range grows with the number of this node's listeners, so that they do not
- * all arrive at the other nodes at once. While this node cannot serve, it also grows with the
- * length of the outage, to between 10 and 25 seconds. It is never over 30 seconds. */
-int listeners_retry_ms(const struct gateway *gw);
 
 /* Return the session's stream on this node, or NULL. */
 struct change_listener *change_listener_of_session(const struct gateway *gw,

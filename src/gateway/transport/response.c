@@ -22,6 +22,7 @@ struct mcp_request *response_detach(struct response *response)
 	if (response->source != NULL)
 		response->source->run(response->source);
 	queue_remove(&response->idle_link);
+	queue_remove(&response->call_stream.link);
 	timer_queue_cancel(&response->upgrade_timer);
 	buf_close(&response->held_logs);
 	buf_close(&response->held_progress);
@@ -78,6 +79,7 @@ struct response *response_new(struct mcp_request *request, enum mcp_version vers
 	buf_init(&response->held_logs, SIZE_MAX);
 	buf_init(&response->held_progress, HELD_BYTES_MAX);
 	queue_init(&response->idle_link);
+	queue_init(&response->call_stream.link);
 	queue_init(&response->upgrade_timer.link);
 	response->cleanup.run = on_abandoned;
 	request->cleanup = &response->cleanup;
@@ -97,6 +99,7 @@ void response_start_sse(struct response *response)
 		return;
 	response->streaming = true;
 	request_begin_stream(response->request);
+	call_stream_open(&response->call_stream, response->request);
 	if (response->held_logs.len > 0)
 		request_write_event(response->request, buf_view(&response->held_logs),
 		                    (struct bytes_view){NULL, 0});

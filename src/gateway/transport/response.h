@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "gateway/call/subscriber.h"
+#include "gateway/transport/reconnection.h"
 #include "gateway/transport/request.h"
 #include "lib/base/json.h"
 #include "lib/os/timer_queue.h"
@@ -19,8 +20,6 @@ enum {
 	/* Delay before a call switches to SSE if its version has no priming events, and it is
 	 * silent or its notifications are held back. */
 	SSE_UPGRADE_MS = 15000,
-	/* Reconnection delay that clients are asked to use after an SSE stream breaks. */
-	SSE_RETRY_MS = 400,
 	/* Minimum reconnection delay sent to a client when this node is unavailable. */
 	UNAVAILABLE_RETRY_MIN_MS = 200,
 	/* Maximum of that delay. It is short because other nodes can serve the client. */
@@ -60,6 +59,7 @@ struct response {
 	bool names_session;     /* its event IDs include the session ID, as HTTP+SSE needs */
 	int64_t last_write_us;  /* time of the last write to the stream */
 	struct queue idle_link; /* in transport.sse_responses, or unlinked */
+	struct call_stream call_stream;
 	uint64_t principal; /* gateway_principal_digest() of the caller; task IDs are bound to it */
 
 	/* While it waits for a call (transport/subscriber.c): */

@@ -6,7 +6,7 @@ gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wa
   'selection_cache': ['-Wl,--wrap=access_rules_select'],
   'listener': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_random,--wrap=frontend_is_busy,--wrap=frontend_log',
     '-Wl,--wrap=response_start_sse,--wrap=response_send_event,--wrap=catalog_changes_tick',
-    '-Wl,--wrap=frontend_is_serving'],
+    '-Wl,--wrap=frontend_is_serving,--wrap=request_write_event'],
   'policy_hook': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_set_alarm,--wrap=http_pool_open,--wrap=http_fetch_start'],
   'retention': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_agreed_wall_ms,--wrap=frontend_is_serving',
     '-Wl,--wrap=frontend_table_submit,--wrap=append_begin,--wrap=append_backlog'],

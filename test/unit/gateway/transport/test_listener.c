@@ -23,6 +23,7 @@ static struct client {
 	struct response response;
 	struct change_listener *listener;
 	unsigned notified;
+	int delay_ms; /* the last one that was sent without a notification */
 } clients[CLIENTS];
 static unsigned notified; /* during the latest call of tick() */
 static bool is_busy;
@@ -40,6 +41,17 @@ void __wrap_catalog_changes_tick(struct gateway *gw);
 void __wrap_response_start_sse(struct response *response);
 void __wrap_response_send_event(struct response *response, const struct sse_event_id *position,
                                 int retry_ms, struct bytes_view data);
+void __wrap_request_write_event(struct mcp_request *request, struct bytes_view event,
+                                struct bytes_view message);
+
+void __wrap_request_write_event(struct mcp_request *request, struct bytes_view event,
+                                struct bytes_view message)
+{
+	assert_int_equal(message.len, 0);
+	assert_memory_equal(event.at, "retry: ", strlen("retry: "));
+	CONTAINER_OF(request, struct client, request)->delay_ms =
+	    (int)strtol((const char *)event.at + strlen("retry: "), NULL, 10);
+}
 
 int64_t __wrap_frontend_now_us(const struct frontend *f)
 {
@@ -111,8 +123,10 @@ static void apply(const char *for_team, const char *for_others)
 static unsigned tick(unsigned n)
 {
 	notified = 0;
-	while (n-- > 0)
+	while (n-- > 0) {
 		listeners_tick(&gateway);
+		reconnections_tick(&gateway);
+	}
 	return notified;
 }
 
@@ -126,6 +140,7 @@ static int setup(void **state)
 	gateway.config.catalog = catalog;
 	assert_int_equal(access_open(&gateway), ST_OK);
 	listeners_new(&gateway);
+	reconnections_new(&gateway);
 	catalog_changes_new(&gateway, &listeners_observer);
 	apply("a", "a");
 	for (size_t i = 0; i < CLIENTS; i++) {
@@ -135,6 +150,10 @@ static int setup(void **state)
 		    (struct client){.caller.principal = i < CLIENTS - TEAM ? "anonymous" : "token",
 		                    .request.caller = &client->caller,
 		                    .response = {.gateway = &gateway, .request = &client->request}};
+		client->request.gateway = &gateway;
+		client->request.session.version = MCP_2025_11_25;
+		client->request.session.id.bytes[6] = (uint8_t)(i >> 8);
+		client->request.session.id.bytes[7] = (uint8_t)i;
 		client->listener = change_listener_open(&client->response, NULL);
 	}
 	return 0;
@@ -155,6 +174,7 @@ static int teardown(void **state)
 	close_streams();
 	catalog_changes_free(gateway.changes);
 	free(gateway.listeners);
+	reconnections_free(&gateway);
 	access_free(gateway.access);
 	catalog_free(catalog);
 	return 0;
@@ -217,7 +237,8 @@ TEST(event_id_has_no_version_until_the_client_is_notified)
 	assert_true(change_listener_event_id(listener).progress >= 0);
 }
 
-/* Require that the reconnection delays lie in this range, and reach both of its outer tenths. */
+/* Require that the delays of refused streams lie in this range, and reach both of its outer tenths.
+ */
 static void assert_delays_span(int from_ms, int to_ms)
 {
 	const int tenth_ms = (to_ms - from_ms) / 10;
@@ -225,7 +246,7 @@ static void assert_delays_span(int from_ms, int to_ms)
 	int longest_ms = 0;
 
 	for (unsigned i = 0; i < 1000; i++) {
-		const int delay_ms = listeners_retry_ms(&gateway);
+		const int delay_ms = reconnection_refusal_ms(&clients[0].request);
 
 		shortest_ms = MIN(shortest_ms, delay_ms);
 		longest_ms = MAX(longest_ms, delay_ms);
@@ -240,23 +261,91 @@ static void pass_seconds(int64_t seconds)
 	(void)tick(1);
 }
 
-TEST(reconnections_are_spread)
+static int take_delay_ms(size_t client)
 {
-	assert_delays_span(400, 8700); /* 120 per second */
+	return idle_stream_take_delay_ms(&clients[client].listener->idle);
+}
+
+static void close_stream(size_t client)
+{
+	clients[client].response.source->run(clients[client].response.source);
+	clients[client].listener = NULL;
+}
+
+/* The first streams get their delays from a nearly empty node, and keep them. */
+TEST(streams_return_at_120_per_second)
+{
+	for (size_t i = 0; i < CLIENTS; i++)
+		assert_int_equal(take_delay_ms(i), 400 + i / 12 * 100);
+	close_stream(500);
+	clients[500].listener = change_listener_open(&clients[500].response, NULL);
+	assert_int_equal(take_delay_ms(500), 4500);
+}
+
+TEST(delay_shrinks_when_other_streams_have_gone)
+{
+	for (size_t i = 0; i < CLIENTS - 1; i++)
+		close_stream(i);
+	pass_seconds(15);
+	assert_int_equal(clients[CLIENTS - 1].delay_ms, 400);
+}
+
+static void report_busy(size_t client)
+{
+	const uint8_t message[9] = {BUSY_SESSIONS, [7] = (uint8_t)(client >> 8), (uint8_t)client};
+
+	reconnections_on_peer_message(&gateway, 1, (struct bytes_view){message, sizeof message});
+}
+
+TEST(long_delay_returns_only_after_the_last_call)
+{
+	for (unsigned i = 0; i < 30; i++) {
+		report_busy(600);
+		pass_seconds(1);
+	}
+	assert_int_equal(clients[600].delay_ms, 0);
+	assert_int_equal(take_delay_ms(600), 400);
+	assert_int_equal(reconnection_refusal_ms(&clients[600].request), 400);
+	assert_int_equal(take_delay_ms(601), 5400);
+	pass_seconds(8);
+	assert_int_equal(clients[600].delay_ms, 5400);
+}
+
+TEST(long_delay_that_crossed_a_report_is_taken_back)
+{
+	assert_int_equal(take_delay_ms(600), 5400);
+	report_busy(600);
+	assert_int_equal(clients[600].delay_ms, 400);
+}
+
+TEST(refused_streams_are_spread_by_the_last_count_before_the_outage)
+{
+	(void)tick(1);
+	is_serving = false;
 	close_streams();
-	assert_delays_span(400, 400);
+	(void)tick(1);
+	assert_delays_span(400, 8700);
 }
 
 TEST(delay_is_at_most_30_seconds)
 {
 	enum { MORE = 9000 };
 	struct response *responses = calloc(MORE, sizeof *responses);
+	unsigned per_second[31] = {0};
 
 	for (size_t i = 0; i < MORE; i++) {
 		responses[i] = clients[0].response;
 		(void)change_listener_open(&responses[i], NULL);
 	}
 	(void)tick(1);
+	for (size_t i = 0; i < MORE; i++) {
+		struct change_listener *listener =
+		    CONTAINER_OF(responses[i].source, struct change_listener, cleanup);
+		const int delay_ms = idle_stream_take_delay_ms(&listener->idle);
+
+		assert_in_range(delay_ms, 400, 30000);
+		assert_in_range(++per_second[delay_ms / 1000], 1, 340);
+	}
 	assert_delays_span(400, 30000);
 	is_serving = false;
 	now_us += 60000000;
