@@ -78,6 +78,7 @@ class Stream:
             if failures == RESUMPTIONS_MAX:  # this one goes on, so that the load keeps its size
                 session.note("streams that an official client would give up")
             await asyncio.sleep(session.retry_s)
+            session.reopened_at.append(boottime())
 
 
 class CallContent(bytearray):
@@ -115,6 +116,7 @@ class Session(ClientState):
         self.is_stale = False
         self.counts = collections.Counter()
         self.noted_at = 0
+        self.reopened_at = []  # each attempt to reopen the stream
 
     async def post(self, content, message):
         return await self.server.request("POST", "/mcp", self.headers, json.dumps(message), content)
@@ -152,6 +154,7 @@ class Session(ClientState):
     async def close(self):
         if self.listening:
             self.listening.cancel()
+            self.listening = None
         if "Mcp-Session-Id" in self.headers:
             await self.server.request("DELETE", "/mcp", self.headers, "", bytearray())
             del self.headers["Mcp-Session-Id"]
@@ -165,9 +168,15 @@ class Session(ClientState):
             self.join(headers)
         await self.post(content, INITIALIZED)
         if self.listens:
-            self.stream = Stream(self)
-            self.listening = asyncio.create_task(self.stream.run())
-            await asyncio.wait_for(self.stream.opened.wait(), CALL_MAX_S)
+            await self.open_stream()
+
+    async def open_stream(self) -> None:
+        """Open the stream, or replace it with one that the proxy routes afresh."""
+        previous, self.stream = self.stream, Stream(self)
+        if self.listening and self.listening.cancel():
+            self.stream.last_event = previous.last_event
+        self.listening = asyncio.create_task(self.stream.run())
+        await asyncio.wait_for(self.stream.opened.wait(), CALL_MAX_S)
 
     async def open(self, connections=1):
         """Replace the session. Its first calls open connections, and the upstream's session."""

@@ -1,9 +1,12 @@
 """What measure_deployment.py measures: three nodes, their upstreams and proxies, in two sizes."""
 
 import asyncio
+import collections
 import concurrent.futures
 import contextlib
 import dataclasses
+import datetime
+import http.client
 import json
 import math
 import os
@@ -12,6 +15,7 @@ import random
 import re
 import subprocess
 import sys
+import time
 
 import aging
 import balancers
@@ -34,11 +38,18 @@ SESSIONS_PER_PROXY = 2500  # their streams take 10,000 descriptors
 COMMON_SERVERS = 5  # that everyone sees
 OWN_SERVERS = 5  # that two rules grant to each team
 KEYS_PER_COMMAND = 100
+SERVER_SESSIONS = re.compile(
+    r'^haproxy_server_current_sessions{proxy="nodes",server="([^"]+)"} (\d+)', re.MULTILINE
+)
 STARTED = boottime()
 
 
 def progress(text):
     print(f"{boottime() - STARTED:4.0f} s  {text}", file=sys.stderr, flush=True)
+
+
+def to_boottime(unix_s: float) -> float:
+    return unix_s - time.time() + boottime()
 
 
 def server_name(number):
@@ -261,6 +272,34 @@ class Deployment(Lab):
     def effects(self):
         """Return the token and the caller's address for each execution of a mutating call."""
         return [line.split() for line in self.path("effects").read_text().splitlines()]
+
+    def streams_by_node(self) -> list[int]:
+        """Return how many responses the proxies are relaying from each node."""
+        counts = collections.Counter()
+        for port in self.ports:
+            exporter = http.client.HTTPConnection(ADDRESS, port + balancers.METRICS_OFFSET)
+            with contextlib.closing(exporter):
+                exporter.request("GET", "/metrics")
+                text = exporter.getresponse().read().decode()
+            for server, count in SERVER_SESSIONS.findall(text):
+                counts[server] += int(count)
+        assert len(counts) == len(self.nodes), f"unexpected servers in HAProxy: {counts}"
+        return list(counts.values())
+
+    def audited_calls(self, since: float) -> list[dict]:
+        """Return when the nodes received each call from a time on, and how long they took."""
+        calls = []
+        for node in self.nodes:
+            for line in Log(node.settings["ERLMCP_AUDIT_LOG"]).grep('"method":"tools/call"'):
+                with contextlib.suppress(ValueError):  # a killed node may leave half a line
+                    record = json.loads(line)
+                    received = datetime.datetime.fromisoformat(
+                        record["time"].replace("Z", "+00:00")
+                    )
+                    due = to_boottime(received.timestamp())
+                    if due >= since and not record.get("recovered"):
+                        calls.append({"due": round(due, 4), "ms": record["duration_ms"]})
+        return calls
 
     def fenced_since(self, since):
         return [

@@ -6,6 +6,7 @@ import dataclasses
 import gc
 import random
 import signal
+import statistics
 import uuid
 
 import balancers
@@ -15,10 +16,11 @@ from conditions import machine, require_alone
 from deployment_clients import ARGUMENTS, TOOLS, Load, Session, for_each
 from deployment_cluster import COMPANY, TEAM, Size, progress
 from deployment_report import records
+from deployment_snapshots import take_snapshots
 from deployment_upstream import TOOL_NAMES
 from deployment_usage import CpuMeter, footprint
 from host import previous_release
-from lab import boottime
+from lab import boottime, wait_until
 from matrix_clients import BROKEN
 from matrix_systems import audit_calls
 
@@ -27,7 +29,8 @@ IDLE_S = 15  # the period of the streams' keep-alive comments
 USUAL_S = 5
 PACED_S = 15
 SAMPLES = {"call": 1000, "handshake": 300, "list": 400}
-LEAD_S = 1  # of load before an event
+LEAD_S = 10  # of load before an event, so that recent calls have shortened some clients' delays
+IMBALANCE_MAX = 1.1  # of the streams at one node, relative to the average
 DOWN_S = 20  # of a killed node
 REJOIN_S = 2  # HAProxy checks a node once a second
 QUIET_S = 5  # without a notification, a list or a closed stream, after which an event is over
@@ -138,6 +141,40 @@ async def open_sessions(lab):
     return sessions
 
 
+async def balance_streams(lab: deployment_cluster.Deployment, sessions: list[Session]) -> list[int]:
+    """A node that has returned has no streams, so the others' failure would hit half of them."""
+    counts = lab.streams_by_node()
+    if max(counts) > IMBALANCE_MAX * statistics.mean(counts):
+        ignore_changes(sessions)
+        await for_each(Session.open_stream, sessions)
+        assert await settle(sessions), "the reopened streams do not come to rest"
+        ignore_changes(sessions, False)
+        await asyncio.to_thread(  # a proxy notices a closed stream at its next keep-alive
+            wait_until,
+            lambda: sum(lab.streams_by_node()) <= len(sessions),
+            SETTLE_MAX_S,
+            "the proxies have closed the replaced streams",
+            REJOIN_S,
+        )
+        progress(f"balanced the streams from {counts} to {lab.streams_by_node()}")
+    return lab.streams_by_node()
+
+
+async def measure_snapshots(lab: deployment_cluster.Deployment, load: Load) -> dict:
+    """Return when the snapshots ran, and the calls that were open meanwhile."""
+    taking = asyncio.ensure_future(asyncio.to_thread(take_snapshots, lab))
+    calls, periods = await load.run(taking), taking.result()
+    progress(f"snapshots took {', '.join(f'{end - start:.1f} s' for start, end in periods)}")
+    return {
+        "periods": periods,
+        "calls": records(
+            call
+            for call in calls
+            if any(call.since <= end and call.until >= start for start, end in periods)
+        ),
+    }
+
+
 async def measure_costs(lab, sessions):
     """Return the nodes' idle load, and the CPU time that each kind of request adds to it."""
     rng, list_bytes = random.Random(1), []
@@ -200,9 +237,11 @@ async def observe(lab, sessions, event, meter):
 
 
 async def measure_event(lab, load, name):
+    streams = await balance_streams(lab, load.sessions)
     gc.collect()
     for session in load.sessions:
         session.counts.clear()
+        session.reopened_at.clear()
     meter, mark = CpuMeter(lab), balancers.log(lab).mark()
     observed = asyncio.ensure_future(observe(lab, load.sessions, EVENTS[name], meter))
     calls = await load.run(observed)
@@ -218,7 +257,12 @@ async def measure_event(lab, load, name):
         "seconds": meter.elapsed_s(),
         "settled": settled,
         "victim": victim and lab.fabric.address(victim.host),
+        "streams": streams,
+        "reopened_per_s": report.most_in_one_second(
+            [at for session in load.sessions for at in session.reopened_at]
+        ),
         "calls": records(calls),
+        "audited": lab.audited_calls(since),
         "ran_twice": sum(runs[call.token] > 1 for call in calls),
         "unknown_on": [ran_on.get(call.token) for call in calls if call.outcome == "unknown"],
         "told": sum(session.counts["notifications"] > 0 for session in load.sessions),
@@ -248,6 +292,8 @@ async def measure_company(lab, options):
     if options.publish:
         require_alone("the calls without an event", meter.processors(), machine()["cpus"])
     progress(f"the usual median is {result['usual_ms']:.0f} ms")
+    if options.costs:
+        result["snapshots"] = await measure_snapshots(lab, load)
     for name in options.events:
         result["events"].append(await measure_event(lab, load, name))
         progress(report.describe_event(result["events"][-1], result["usual_ms"]))

@@ -1,5 +1,6 @@
 """Judge the results of deployment_company.py, and format them as Markdown."""
 
+import bisect
 import collections
 import statistics
 
@@ -12,6 +13,9 @@ PARTITION_S = 30
 RECOVERY_S = 10  # the first seconds after an event, which have a median of their own
 WINDOW_S = 10
 MEDIAN_RATIO_MAX = 2
+RUNS_PER_SLOW_START = 5  # one in so many runs of an event may exceed that ratio in RECOVERY_S
+SNAPSHOT_RATIO_MAX = 1.5
+REOPENED_PER_S_MAX = 200  # after a kill or a cut
 SIZES = {
     "users": "Users",
     "sessions": "Sessions with streams",
@@ -23,11 +27,11 @@ SIZES = {
 }
 # Each has a title, and the highest ratio between the company and the team.
 COSTS = {
-    "paced_call": ("CPU time of a call at 30 per second, ms", 2),
+    "paced_call": ("CPU time of a call at 30 per second, ms", 1.5),
     "call": ("CPU time of a call at saturation, ms", 2),
     "handshake": ("CPU time of a handshake, ms", 2),
     "list": ("CPU time of a list, ms", 2),
-    "idle": ("Idle node, % of a processor", 4),
+    "idle": ("Idle node, % of a processor", 2),
 }
 FOOTPRINTS = {
     ("nodes", "mib"): "Memory of a node, MiB",
@@ -69,6 +73,16 @@ def first_ms(event):
     return median_ms(first_calls(event))
 
 
+def first_audited_ms(event: dict) -> float:
+    """Like first_ms(), by the nodes' audit logs, without the time in the proxies and clients."""
+    return first_ms(event | {"calls": event["audited"]})
+
+
+def most_in_one_second(times: list[float]) -> int:
+    times = sorted(times)
+    return max((bisect.bisect_left(times, at + 1) - i for i, at in enumerate(times)), default=0)
+
+
 def recovered_ms(event):
     """Return the worst median after RECOVERY_S, so that a long observation hides nothing."""
     return max(medians_ms(event["calls"], event["at"] + RECOVERY_S))
@@ -84,14 +98,20 @@ def count_unknown_elsewhere(event):
     return sum(address not in excused for address in event["unknown_on"])
 
 
-def event_failures(event, usual_ms):
+def event_failures(event, usual_ms, may_start_slowly=False):
     counts = {
         "calls failed": count_failed(event),
         "calls ran twice": event["ran_twice"],
         "outcomes were unknown on healthy nodes": count_unknown_elsewhere(event),
     }
     found = [f"{count} {text}" for text, count in counts.items() if count]
-    medians = {"in the first": first_ms(event), "after the first": recovered_ms(event)}
+    if event["victim"] and event["reopened_per_s"] > REOPENED_PER_S_MAX:
+        found.append(
+            f"{number(event['reopened_per_s'])} streams were reopened in one second "
+            f"(at most {REOPENED_PER_S_MAX})"
+        )
+    medians = {} if may_start_slowly else {"in the first": first_ms(event)}
+    medians["after the first"] = recovered_ms(event)
     for period, ms in medians.items():
         if ms > MEDIAN_RATIO_MAX * usual_ms:
             found.append(
@@ -103,13 +123,30 @@ def event_failures(event, usual_ms):
     return found
 
 
+def has_few_slow_starts(result: dict, name: str) -> bool:
+    runs = [event for event in result["events"] if event["name"] == name]
+    slow = sum(first_ms(event) > MEDIAN_RATIO_MAX * result["usual_ms"] for event in runs)
+    return slow <= len(runs) // RUNS_PER_SLOW_START
+
+
+def snapshot_ratio(result: dict) -> float:
+    return median_ms(result["snapshots"]["calls"]) / result["usual_ms"]
+
+
 def failures(result):
     """Return a line for each requirement that the run did not meet."""
     found = [
         f"{EVENTS[event['name']]}: {text}"
         for event in result["events"]
-        for text in event_failures(event, result["usual_ms"])
+        for text in event_failures(
+            event, result["usual_ms"], has_few_slow_starts(result, event["name"])
+        )
     ]
+    if "snapshots" in result and snapshot_ratio(result) > SNAPSHOT_RATIO_MAX:
+        found.append(
+            f"During a snapshot, the median was {snapshot_ratio(result):.1f} times the usual one "
+            f"(at most {SNAPSHOT_RATIO_MAX})"
+        )
     for name, (title, ratio_max) in COSTS.items():
         if "team" in result and result["company"][name] > ratio_max * result["team"][name]:
             ratio = result["company"][name] / result["team"][name]
@@ -132,6 +169,8 @@ def describe_event(event, usual_ms):
             name: event[name]
             for name in (
                 "victim",
+                "streams",
+                "reopened_per_s",
                 "told",
                 "clients",
                 "fenced",
@@ -168,7 +207,9 @@ def outcome_columns(event):
         "Unknown, lost node": number(len(event["unknown_on"]) - elsewhere),
         "Unknown, other nodes": number(elsewhere),
         "Sessions told": number(event["told"]),
+        "Most streams reopened in 1 s": number(event["reopened_per_s"]),
         f"Median of the first {RECOVERY_S} s, ms": number(first_ms(event)),
+        "The same at the nodes, ms": number(first_audited_ms(event)),
         "Worst later median, ms": number(recovered_ms(event)),
         "Longest call, ms": number(max(call["ms"] for call in event["calls"])),
     }
@@ -210,13 +251,25 @@ def event_lines(result):
     ]
 
 
+def snapshot_lines(result: dict) -> list[str]:
+    if "snapshots" not in result:
+        return []
+    calls, periods = result["snapshots"]["calls"], result["snapshots"]["periods"]
+    return paragraph(
+        f"While a node took a snapshot, the median of {number(len(calls))} calls was "
+        f"{number(median_ms(calls))} ms, or {snapshot_ratio(result):.1f} times the usual one. The "
+        f"longest snapshot took {max(end - start for start, end in periods):.1f} s."
+    )
+
+
 def tls_text(result):
     connections = "All connections" if result["tls"] else "Only the connections to the upstreams"
     return f"{connections} had TLS."
 
 
 def markdown(result):
-    lines = cost_lines(result) + event_lines(result) + missed_lines(failures(result))
+    lines = cost_lines(result) + event_lines(result) + snapshot_lines(result)
+    lines += missed_lines(failures(result))
     return "\n".join(lines + paragraph(f"{machine_text(result)} {tls_text(result)}"))
 
 

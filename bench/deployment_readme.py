@@ -98,14 +98,12 @@ def missed_lines(team, company):
         "team": (team_report.missed_targets(team), "the-recommended-deployment"),
         "company": (company_report.failures(company), "a-company"),
     }
-    links = [
-        f"[{len(missed)} for the {name}]({PAGE}#{anchor})"
-        for name, (missed, anchor) in sizes.items()
-        if missed
-    ]
-    if not links:
-        return []
-    return ["The run missed some of our targets:", " and\n".join(links) + ".", ""]
+    lines = []
+    for name, (missed, anchor) in sizes.items():
+        if missed:
+            lines += [f"The [{name}'s run]({PAGE}#{anchor}) missed these targets:", ""]
+            lines += [*(f"- {text}." for text in missed), ""]
+    return lines
 
 
 def markdown(team, company):

@@ -129,6 +129,8 @@ def minute_of_calls(slow=(), outcome="ok"):
             "the median after the first 10 s was 3.0 times the usual one (at most 2)",
         ),
         ({"calls": minute_of_calls(outcome="error")}, "60 calls failed"),
+        ({"reopened_per_s": 201}, "201 streams were reopened in one second (at most 200)"),
+        ({"reopened_per_s": 201, "victim": None}, None),
         ({"ran_twice": 2}, "2 calls ran twice"),
         ({"unknown_on": ["a", None]}, None),
         ({"unknown_on": ["a", "b", "c"]}, "2 outcomes were unknown on healthy nodes"),
@@ -145,6 +147,7 @@ def test_requirements_of_an_event(changes, failure):
         "unknown_on": [],
         "victim": "a",
         "settled": True,
+        "reopened_per_s": 200,
     }
     found = deployment_company_report.event_failures(event | changes, usual_ms=150)
     assert found == ([failure] if failure else [])
@@ -298,6 +301,8 @@ def company_result():
         "victim": "a",
         "settled": True,
         "told": 0,
+        "reopened_per_s": 120,
+        "audited": [{"due": 1, "ms": 155}, {"due": 11, "ms": 900}],
         "processors": ALONE,
         "footprint": footprint,
     }
@@ -312,6 +317,7 @@ def company_result():
         "usual_ms": 150,
         "team": costs | {"footprint": footprint},
         "company": costs | {"footprint": footprint, "list": 21},
+        "snapshots": {"periods": [(1, 3)], "calls": calls(180)},
         "events": list(events.values()),
         "violations": [],
     }
@@ -368,7 +374,7 @@ def publish_reports(monkeypatch, pages, *results):
 
 
 def test_readme(monkeypatch, pages):
-    """publishing both sizes writes one table, the conditions and a link to the missed targets"""
+    """publishing both sizes writes one table, the conditions and the missed targets"""
     page, readme = pages
     company = company_result() | {"tls": False, "load_average": 0.4}
     assert publish_reports(monkeypatch, pages, company, team_result()) == 1
@@ -383,13 +389,41 @@ def test_readme(monkeypatch, pages):
     assert "load averages of 0.2 and 0.4." in text
     assert "the company only to the upstreams" in text
     assert "ran twice: 0." in text
-    assert "for the team](doc/internals/gateway-performance.md#the-recommended-deployment)" in text
-    assert "[2 for the company](doc/internals/gateway-performance.md#a-company)" in text
+    assert "#the-recommended-deployment) missed these targets: - Under twice the load" in text
+    assert "#a-company) missed these targets: - Leader cut off: the median in the first" in text
+    assert "the median of 2 calls was 180 ms, or 1.2 times the usual one" in block(page, "company")
     assert "it kept 50% of its throughput" in block(page, "deployment")
     assert "the median in the first 10 s was 3.0 times" in block(page, "company")
     assert "CPU time of a list: 2.1 times the team's (at most 2)" in block(page, "company")
     assert "### Added latency" in block(page, "deployment")
-    assert "| Leader cut off | 60 | 0 | 0 | 1 | 0 | 0 | 450 | 150 | 450 |" in block(page, "company")
+    assert "| Leader cut off | 60 | 0 | 0 | 1 | 0 | 0 | 120 | 450 | 155 | 150 | 450 |" in block(
+        page, "company"
+    )
+
+
+def test_reconnections_are_counted_in_any_second():
+    """a burst counts whole although it straddles a full second"""
+    assert deployment_company_report.most_in_one_second([5, 0.7, 1.2, 0.9, 1.6, 1.8]) == 4
+    assert deployment_company_report.most_in_one_second([]) == 0
+
+
+@pytest.mark.parametrize("slow, quick, failures", [(1, 4, 0), (1, 3, 1), (2, 3, 2)])
+def test_one_in_five_runs_may_start_slowly(slow, quick, failures):
+    """the median of the first seconds must meet its target in four of five runs"""
+    events = {event["name"]: event for event in company_result()["events"]}
+    runs = [events["partition"]] * slow + [events["kill"] | {"name": "partition"}] * quick
+    assert len(deployment_company_report.failures({"events": runs, "usual_ms": 150})) == failures
+
+
+def test_targets_of_snapshots_and_costs():
+    """slow calls during a snapshot, and a costly call or idle node, each miss a target"""
+    result = company_result() | {"events": [], "snapshots": {"calls": calls(240)}}
+    result["company"] = result["team"] | {"paced_call": 16, "idle": 21}
+    assert deployment_company_report.failures(result) == [
+        "During a snapshot, the median was 1.6 times the usual one (at most 1.5)",
+        "CPU time of a call at 30 per second: 1.6 times the team's (at most 1.5)",
+        "Idle node: 2.1 times the team's (at most 2)",
+    ]
 
 
 @pytest.mark.parametrize(
