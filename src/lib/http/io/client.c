@@ -38,6 +38,19 @@ enum { TIME_SLICE_NS = 5000000 };
 
 enum { STALL_CHECK_MS = 200, CHECKS_PER_SCAN = 10 }; /* see on_stall_check() */
 
+/* libcurl walks all connections of a multi handle once a second, and version 7.88 also for each
+ * transfer. A client with more than this many transfers therefore keeps new GET streams apart. */
+enum { UNGROUPED_TRANSFERS_MAX = 64, CONNECTIONS_PER_TRANSFER = 4 /* libcurl's default */ };
+
+enum { GROUP_REQUESTS, GROUP_STREAMS, GROUPS };
+
+/* Transfers that share connections. */
+struct transfer_group {
+	struct http_client *client;
+	CURLM *multi;
+	uv_timer_t timer; /* drives libcurl's timeouts */
+};
+
 struct http_client {
 	struct http_client_ops ops;
 	struct http_client_config config;
@@ -48,9 +61,8 @@ struct http_client {
 	bool has_custom_ca_directories;
 	struct queue ca_files; /* see ca_cache.h */
 	struct uv_loop_s *loop;
-	CURLM *multi;
-	uv_timer_t timer; /* drives libcurl's timeouts */
-	uv_idle_t idle;   /* starts the next time slice */
+	struct transfer_group groups[GROUPS];
+	uv_idle_t idle; /* starts the next time slice */
 	uv_timer_t stall_timer;
 	unsigned overdue_checks;
 	unsigned open_handles;
@@ -58,6 +70,7 @@ struct http_client {
 	struct queue ready;   /* sockets that wait for a time slice, oldest first */
 	uint64_t spent_ns;    /* of the current one */
 	struct queue transfers;
+	size_t n_transfers;
 	struct queue unanswered; /* those transfers whose headers have not been delivered */
 	struct queue pending;    /* transfers with callbacks to run */
 	size_t decoded;          /* bytes decompressed since callbacks last ran */
@@ -77,6 +90,7 @@ struct http_transfer {
 	struct queue arg_link;
 	struct queue pending_link; /* in client->pending, or unlinked */
 	struct http_client *client;
+	struct transfer_group *group;
 	void *arg; /* callback argument; NULL disables the callbacks */
 	CURL *easy;
 	uint64_t id;
@@ -122,7 +136,7 @@ struct http_transfer {
 struct socket_watcher {
 	uv_poll_t poll;
 	struct queue link;
-	struct http_client *client;
+	struct transfer_group *group;
 	curl_socket_t fd;
 	struct queue ready_link; /* in client->ready, or unlinked */
 	int events;              /* CURL_CSELECT_* */
@@ -132,11 +146,12 @@ struct socket_watcher {
 
 static void transfer_free(struct http_transfer *t)
 {
-	(void)curl_multi_remove_handle(t->client->multi, t->easy);
+	(void)curl_multi_remove_handle(t->group->multi, t->easy);
 	curl_easy_cleanup(t->easy);
 	curl_slist_free_all(t->headers);
 	curl_slist_free_all(t->dns_eviction);
 	free(t->first_error);
+	t->client->n_transfers--;
 	queue_remove(&t->link);
 	queue_remove(&t->unanswered_link);
 	queue_remove(&t->id_link);
@@ -347,12 +362,12 @@ static bool restart_on_new_connection(struct http_transfer *t)
 {
 	const int64_t left_ms = t->timeout_ms - age_ms(t);
 
-	(void)curl_multi_remove_handle(t->client->multi, t->easy);
+	(void)curl_multi_remove_handle(t->group->multi, t->easy);
 	(void)curl_easy_setopt(t->easy, CURLOPT_FRESH_CONNECT, 1L);
 	if (t->timeout_ms > 0)
 		(void)curl_easy_setopt(t->easy, CURLOPT_TIMEOUT_MS,
 		                       left_ms > 0 ? (long)left_ms : 1L);
-	return curl_multi_add_handle(t->client->multi, t->easy) == CURLM_OK;
+	return curl_multi_add_handle(t->group->multi, t->easy) == CURLM_OK;
 }
 
 /* Return whether a repeatable request has had no response on a connection from the pool. */
@@ -431,13 +446,14 @@ static bool try_address(struct http_transfer *t, const union address *address)
 
 /* Collect finished transfers from libcurl and run all pending callbacks. Relies on the per-request
  * callbacks not starting or canceling transfers. */
-static void run_pending_callbacks(struct http_client *c)
+static void run_pending_callbacks(const struct transfer_group *group)
 {
+	struct http_client *c = group->client;
 	struct http_transfer *front;
 	CURLMsg *m;
 	int left;
 
-	while ((m = curl_multi_info_read(c->multi, &left)) != NULL) {
+	while ((m = curl_multi_info_read(group->multi, &left)) != NULL) {
 		struct http_transfer *t;
 		char *private;
 
@@ -587,6 +603,7 @@ static void serve_ready_sockets(struct http_client *c)
 
 	while ((s = QUEUE_FIRST(struct socket_watcher, &c->ready, ready_link)) != NULL) {
 		const uint64_t start_ns = uv_hrtime();
+		const struct transfer_group *group = s->group;
 		int running;
 
 		if (c->spent_ns >= TIME_SLICE_NS) {
@@ -594,8 +611,8 @@ static void serve_ready_sockets(struct http_client *c)
 			return;
 		}
 		queue_remove(&s->ready_link);
-		(void)curl_multi_socket_action(c->multi, s->fd, s->events, &running);
-		run_pending_callbacks(c);
+		(void)curl_multi_socket_action(group->multi, s->fd, s->events, &running);
+		run_pending_callbacks(group);
 		c->spent_ns += uv_hrtime() - start_ns;
 	}
 }
@@ -612,7 +629,7 @@ static void on_idle(uv_idle_t *idle)
 static void on_socket_ready(uv_poll_t *poll, int status, int events)
 {
 	struct socket_watcher *s = CONTAINER_OF(poll, struct socket_watcher, poll);
-	struct http_client *c = s->client;
+	struct http_client *c = s->group->client;
 	const int readable = (events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0;
 	const int writable = (events & UV_WRITABLE) != 0 ? CURL_CSELECT_OUT : 0;
 
@@ -629,7 +646,8 @@ static void on_socket_closed(uv_handle_t *handle)
 
 static int on_socket_update(CURL *easy, curl_socket_t fd, int what, void *arg, void *socket_arg)
 {
-	struct http_client *c = arg;
+	struct transfer_group *group = arg;
+	struct http_client *c = group->client;
 	struct socket_watcher *s = socket_arg;
 	const int events =
 	    (what & CURL_POLL_IN ? UV_READABLE : 0) | (what & CURL_POLL_OUT ? UV_WRITABLE : 0);
@@ -641,7 +659,7 @@ static int on_socket_update(CURL *easy, curl_socket_t fd, int what, void *arg, v
 			queue_remove(&s->link);
 			uv_close((uv_handle_t *)&s->poll, on_socket_closed);
 		}
-		(void)curl_multi_assign(c->multi, fd, NULL);
+		(void)curl_multi_assign(group->multi, fd, NULL);
 		return 0;
 	}
 	if (s == NULL) {
@@ -650,33 +668,33 @@ static int on_socket_update(CURL *easy, curl_socket_t fd, int what, void *arg, v
 			free(s);
 			return -1;
 		}
-		s->client = c;
+		s->group = group;
 		s->fd = fd;
 		queue_init(&s->ready_link);
 		queue_push(&c->sockets, &s->link);
-		(void)curl_multi_assign(c->multi, fd, s);
+		(void)curl_multi_assign(group->multi, fd, s);
 	}
 	return uv_poll_start(&s->poll, events, on_socket_ready) == 0 ? 0 : -1;
 }
 
 static void on_timeout(uv_timer_t *timer)
 {
-	struct http_client *c = timer->data;
+	const struct transfer_group *group = CONTAINER_OF(timer, struct transfer_group, timer);
 	int running;
 
-	(void)curl_multi_socket_action(c->multi, CURL_SOCKET_TIMEOUT, 0, &running);
-	run_pending_callbacks(c);
+	(void)curl_multi_socket_action(group->multi, CURL_SOCKET_TIMEOUT, 0, &running);
+	run_pending_callbacks(group);
 }
 
 static int on_timer_update(CURLM *multi, long wait_ms, void *arg)
 {
-	struct http_client *c = arg;
+	struct transfer_group *group = arg;
 
 	(void)multi;
 	if (wait_ms < 0)
-		(void)uv_timer_stop(&c->timer);
+		(void)uv_timer_stop(&group->timer);
 	else
-		(void)uv_timer_start(&c->timer, on_timeout, (uint64_t)wait_ms, 0);
+		(void)uv_timer_start(&group->timer, on_timeout, (uint64_t)wait_ms, 0);
 	return 0;
 }
 
@@ -1080,11 +1098,26 @@ static void set_request_options(struct http_transfer *t, const struct http_clien
 		(void)curl_easy_setopt(e, CURLOPT_CUSTOMREQUEST, q->method);
 }
 
+static struct transfer_group *choose_group(struct http_client *c,
+                                           const struct http_client_request *q)
+{
+	const bool may_be_stream = q->timeout_ms <= 0 && strcmp(q->method, "GET") == 0;
+
+	if (c->n_transfers <= UNGROUPED_TRANSFERS_MAX)
+		return &c->groups[GROUP_REQUESTS];
+	/* The streams still count for the size of the pool, since their sessions make the calls. */
+	(void)curl_multi_setopt(c->groups[GROUP_REQUESTS].multi, CURLMOPT_MAXCONNECTS,
+	                        (long)c->n_transfers * CONNECTIONS_PER_TRANSFER);
+	return &c->groups[may_be_stream ? GROUP_STREAMS : GROUP_REQUESTS];
+}
+
 enum status http_client_send(struct http_client *c, const struct http_client_request *request)
 {
 	struct http_transfer *t = xcalloc(1, sizeof *t);
 
+	c->n_transfers++;
 	t->client = c;
+	t->group = choose_group(c, request);
 	t->arg = request->arg;
 	t->id = request->id;
 	t->at_most_once = request->at_most_once;
@@ -1105,7 +1138,7 @@ enum status http_client_send(struct http_client *c, const struct http_client_req
 		set_request_options(t, request);
 		if (set_ca_options(t, request) && set_guard_options(t, request) &&
 		    buf_status(&t->request) == ST_OK &&
-		    curl_multi_add_handle(c->multi, t->easy) == CURLM_OK)
+		    curl_multi_add_handle(t->group->multi, t->easy) == CURLM_OK)
 			return ST_OK;
 	}
 	transfer_free(t);
@@ -1143,8 +1176,8 @@ void http_client_pause(struct http_client *c, const void *arg, bool pause)
 		(void)curl_easy_pause(t->easy, CURLPAUSE_CONT);
 	}
 	/* Resuming may have buffered data. Deliver it from the event loop. */
-	if (!pause)
-		(void)uv_timer_start(&c->timer, on_timeout, 0, 0);
+	for (size_t i = 0; !pause && i < GROUPS; i++)
+		(void)uv_timer_start(&c->groups[i].timer, on_timeout, 0, 0);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
@@ -1154,6 +1187,23 @@ static void client_free(struct http_client *c)
 	ca_cache_clear(&c->ca_files);
 	free(c->ca_file);
 	free(c);
+}
+
+static void start_group(struct http_client *c, struct transfer_group *group)
+{
+	group->client = c;
+	(void)uv_timer_init(c->loop, &group->timer);
+	group->timer.data = c;
+	(void)curl_multi_setopt(group->multi, CURLMOPT_SOCKETFUNCTION, on_socket_update);
+	(void)curl_multi_setopt(group->multi, CURLMOPT_SOCKETDATA, group);
+	(void)curl_multi_setopt(group->multi, CURLMOPT_TIMERFUNCTION, on_timer_update);
+	(void)curl_multi_setopt(group->multi, CURLMOPT_TIMERDATA, group);
+}
+
+static void close_groups(struct http_client *c)
+{
+	for (size_t i = 0; i < GROUPS && c->groups[i].multi != NULL; i++)
+		(void)curl_multi_cleanup(c->groups[i].multi);
 }
 
 enum status http_client_open(struct uv_loop_s *loop, const struct http_client_config *config,
@@ -1169,9 +1219,11 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 	}
 	if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
 		goto err_client;
-	c->multi = curl_multi_init();
-	if (c->multi == NULL)
-		goto err_global;
+	for (size_t i = 0; i < GROUPS; i++) {
+		c->groups[i].multi = curl_multi_init();
+		if (c->groups[i].multi == NULL)
+			goto err_global;
+	}
 	find_trust_store(c);
 	c->ops = *ops;
 	c->loop = loop;
@@ -1184,19 +1236,17 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 		queue_init(&c->by_id[i]);
 		queue_init(&c->by_arg[i]);
 	}
-	(void)uv_timer_init(loop, &c->timer);
 	(void)uv_idle_init(loop, &c->idle);
 	(void)uv_timer_init(loop, &c->stall_timer);
 	uv_unref((uv_handle_t *)&c->stall_timer);
-	c->timer.data = c->idle.data = c->stall_timer.data = c;
-	c->open_handles = 3;
-	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, on_socket_update);
-	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETDATA, c);
-	(void)curl_multi_setopt(c->multi, CURLMOPT_TIMERFUNCTION, on_timer_update);
-	(void)curl_multi_setopt(c->multi, CURLMOPT_TIMERDATA, c);
+	c->idle.data = c->stall_timer.data = c;
+	c->open_handles = 2 + GROUPS;
+	for (size_t i = 0; i < GROUPS; i++)
+		start_group(c, &c->groups[i]);
 	*ret = c;
 	return ST_OK;
 err_global:
+	close_groups(c);
 	curl_global_cleanup();
 err_client:
 	client_free(c);
@@ -1219,13 +1269,14 @@ void http_client_close(struct http_client *c)
 		return;
 	while ((front = QUEUE_FIRST(struct http_transfer, &c->transfers, link)) != NULL)
 		transfer_free(front);
-	(void)curl_multi_cleanup(c->multi);
+	close_groups(c);
 	curl_global_cleanup();
 	queue_remove(&c->ready);
 	queue_remove(&c->sockets);
 	uv_close((uv_handle_t *)&c->stall_timer, on_closed);
 	uv_close((uv_handle_t *)&c->idle, on_closed);
-	uv_close((uv_handle_t *)&c->timer, on_closed);
+	for (size_t i = 0; i < GROUPS; i++)
+		uv_close((uv_handle_t *)&c->groups[i].timer, on_closed);
 }
 
 void http_client_close_gracefully(struct http_client *c)

@@ -378,6 +378,31 @@ TEST(request_does_not_wait_for_an_unanswered_one)
 	assert_int_equal(server.requests, 2);
 }
 
+/* The server closes a connection instead of responding to its second request. */
+TEST(streams_of_a_busy_client_have_connections_of_their_own)
+{
+	enum { WAITING = 70 };
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+	struct scripted_server silent;
+	struct scripted_server server;
+	struct fixture s;
+
+	start_listening(&silent, NULL);
+	start_server(&server, responses);
+	fixture_open_with(&s, true, 600000);
+	send_get(&s, 1, server.url, false);
+	run_until_completed(&s, 1);
+	for (uint64_t i = 0; i < WAITING; i++)
+		send_get(&s, 100 + i, silent.url, false);
+	send_get(&s, 2, server.url, false);
+	run_until_completed(&s, 2);
+	assert_non_null(strstr(s.trace, "hi\n2: done\n"));
+	fixture_close(&s);
+	stop_server(&server);
+	close(silent.fd);
+	assert_int_equal(server.requests, 2);
+}
+
 TEST(graceful_close_sends_pending_request_without_callbacks)
 {
 	static const char *const responses[] = {OK_RESPONSE, NULL};
