@@ -185,7 +185,7 @@ soak-team: build ## two hours of signed-in users, configuration changes and faul
 bench-mcp: ## against other gateways: build/bench/gateways.md (root; OPTIONS=--quick or --help)
 	@tools/bench.sh mcp $(OPTIONS)
 
-bench-deployment: ## a team and a company behind HAProxy: latency, costs and failures (root, 35 minutes; OPTIONS=--help)
+bench-deployment: ## a team and a company behind HAProxy: latency, costs and failures (root, 40 minutes; OPTIONS=--help)
 	@tools/bench.sh deployment $(OPTIONS)
 
 sim: build ## simulate SEEDS=200 clusters in virtual time and summarize the injected faults
