@@ -82,6 +82,13 @@ void loop_thread_send_urgent_to_parent(struct loop_thread *t, struct mailbox_mes
 	loop_thread_send_to_parent(t, msg);
 }
 
+/* The simulated parent never runs during a callback of the thread. */
+void loop_thread_hold_wakeups(struct loop_thread *t, bool holds)
+{
+	(void)t;
+	(void)holds;
+}
+
 uint32_t loop_thread_queue_delay_ms(const struct loop_thread *t)
 {
 	(void)t;

@@ -67,15 +67,13 @@ static void on_written_ahead(void *arg, bool may_run)
 	gateway_call_unref(call);
 }
 
-/* Start storing the write-ahead record of a call in state CALL_BEGINNING, if it needs one. It
+/* Start storing the write-ahead record of a call in state CALL_BEGINNING. It
  * continues with gateway_call_on_begin_progress(). Returns false, with call->begin.error set, if
  * the audit log rejects the call. */
 static bool write_ahead(struct gateway_call *call)
 {
 	struct call_record record;
 
-	if (!gateway_call_needs_write_ahead(call))
-		return true;
 	if (audit_log_rejects_calls(call->gateway->audit)) {
 		reject_unaudited(call);
 		return false;
@@ -129,6 +127,24 @@ static void refuse_without_key(struct gateway_call *call)
 	gateway_call_abort_subscribers(call, ABORT_RESEND, SEALING_UNAVAILABLE_MESSAGE);
 }
 
+/* The write-ahead record is submitted together with BEGIN, so both share a log entry. After a
+ * handoff, the journal exists already. */
+static void begin_durably(struct gateway_call *call)
+{
+	struct frontend *frontend = call->gateway->frontend;
+
+	if (!gateway_call_needs_write_ahead(call)) {
+		gateway_call_start_journal(call);
+		return;
+	}
+	frontend_begin_writes(frontend);
+	if (write_ahead(call) || call->replication == CALL_LOCAL)
+		gateway_call_start_journal(call);
+	else
+		gateway_call_fail(call, call->begin.error_code, call->begin.error);
+	frontend_end_writes(frontend);
+}
+
 static void execute_here(struct gateway_call *call)
 {
 	if (lacks_key(call)) {
@@ -136,15 +152,10 @@ static void execute_here(struct gateway_call *call)
 		return;
 	}
 	call->unsealed = !sealing_is_required(call->gateway);
-	/* The write-ahead record is submitted together with BEGIN, so both share a log entry. After
-	 * a handoff, the journal exists already. */
 	if ((call->replication == CALL_LOCAL && gateway_call_needs_journal(call)) ||
 	    gateway_call_needs_write_ahead(call)) {
 		gateway_call_enter(call, CALL_BEGINNING);
-		if (write_ahead(call) || call->replication == CALL_LOCAL)
-			gateway_call_start_journal(call);
-		else
-			gateway_call_fail(call, call->begin.error_code, call->begin.error);
+		begin_durably(call);
 		return;
 	}
 	gateway_call_defer_journal(call);

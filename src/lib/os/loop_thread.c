@@ -43,6 +43,7 @@ struct loop_thread {
 	struct channel inbox; /* messages to the thread */
 	struct channel outbox;
 	atomic_bool stopping;
+	bool holds_wakeups; /* of the parent; used only by the thread */
 };
 
 static bool waker_init(struct waker *w, uv_loop_t *loop, struct loop_thread *t, uv_poll_cb cb)
@@ -82,11 +83,12 @@ static uint32_t wrapping_now_ms(void)
 	return (uint32_t)(uv_hrtime() / 1000000);
 }
 
+/* If receiver is NULL, the caller must wake it later. */
 static void send_message(struct lane *lane, const struct waker *receiver,
                          struct mailbox_message *msg)
 {
 	msg->sent_ms = wrapping_now_ms();
-	if (mailbox_push(&lane->mailbox, msg))
+	if (mailbox_push(&lane->mailbox, msg) && receiver != NULL)
 		waker_wake(receiver);
 }
 
@@ -277,7 +279,14 @@ void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg)
 
 void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg)
 {
-	send_message(&t->outbox.ordinary, &t->parent_waker, msg);
+	send_message(&t->outbox.ordinary, t->holds_wakeups ? NULL : &t->parent_waker, msg);
+}
+
+void loop_thread_hold_wakeups(struct loop_thread *t, bool holds)
+{
+	t->holds_wakeups = holds;
+	if (!holds)
+		waker_wake(&t->parent_waker);
 }
 
 void loop_thread_send_urgent(struct loop_thread *t, struct mailbox_message *msg)

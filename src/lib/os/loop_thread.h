@@ -51,7 +51,12 @@ void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg);
 /* Send a message from the thread to its parent loop. Takes ownership of msg. */
 void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg);
 
-/* Like the two functions above, but msg overtakes the messages that the receiver defers. */
+/* While `holds` is set, messages to the parent do not wake it, so that it usually receives them
+ * together. Call it on the thread, and end the hold before returning to its loop. */
+void loop_thread_hold_wakeups(struct loop_thread *t, bool holds);
+
+/* Like loop_thread_send() and loop_thread_send_to_parent(), but msg overtakes the messages that the
+ * receiver defers. */
 void loop_thread_send_urgent(struct loop_thread *t, struct mailbox_message *msg);
 void loop_thread_send_urgent_to_parent(struct loop_thread *t, struct mailbox_message *msg);
 

@@ -53,8 +53,12 @@ static struct mailbox_message *on_message(void *arg, struct mailbox_message *old
 	assert(CONTAINER_OF(oldest, struct numbered_message, message)->n == p->processed);
 	p->processed++;
 	free(oldest);
+	if (p->processed % 2 == 0)
+		loop_thread_hold_wakeups(p->thread, true);
 	for (unsigned i = 0; i < 10; i++)
 		post_numbered(loop_thread_send_to_parent, p->thread, p->sent++);
+	if (p->processed % 2 == 0)
+		loop_thread_hold_wakeups(p->thread, false);
 	return rest;
 }
 
