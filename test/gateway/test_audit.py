@@ -69,11 +69,19 @@ def test_trusted_proxies_are_reloaded(tmp_path):
         assert not is_believed()
         settings.write_text("ERLMCP_HTTP_TRUSTED_PROXIES=127.0.0.0/16,127.1.0.0/16\n")
         wait_until(is_believed, 30, "the proxy is trusted")
+        lab.wait_record(tool="reload_trusted_proxies")
         settings.write_text("ERLMCP_HTTP_TRUSTED_PROXIES=nonsense\n")
         wait_until(lambda: node.log.grep("Keeping the trusted proxies"), 30, "the list is refused")
         assert is_believed()
         settings.write_text("ERLMCP_HTTP_TRUSTED_PROXIES=192.0.2.1\n")
         wait_until(lambda: not is_believed(), 30, "the proxy is no longer trusted")
+
+        def count_reloads():
+            return len(node.log.grep("Reloaded the trusted proxies"))
+
+        before = count_reloads()
+        node.run("erlmcp", "eval", f'erlmcp_recovery:give_up("{node.status()["cluster_id"]}").')
+        wait_until(lambda: count_reloads() > before, 30, "a node that starts over follows the file")
 
 
 def test_records():

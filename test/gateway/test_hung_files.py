@@ -175,6 +175,18 @@ def test_sandbox_grant(mount, names):
         wait_working(alice, "a")
 
 
+def test_settings_file(mount):
+    """a node serves while its erlmcp.env hangs"""
+    (mount / "erlmcp.env").touch(0o600)
+    with HttpUpstream() as web, Gateway(web={"url": web.url}) as lab:
+        lab.settings.update(team.SETTINGS, ERLMCP_DIR=str(mount))
+        (node,) = lab.serve("web").nodes
+        del lab.settings["ERLMCP_DIR"]  # the commands would hang too
+        with hung(mount):
+            wait_alarm(node, "erlmcp.env")
+            wait_working(team.User(node, "alice").initialize(), "web")
+
+
 @pytest.mark.timing
 def test_backup(mount):
     """a backup to a hung mount keeps the node neither from serving nor from stopping"""

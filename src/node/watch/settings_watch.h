@@ -14,6 +14,8 @@ struct settings_watch {
 	uint8_t n_digests;
 	bool follows_proxies;  /* http_trusted_proxies comes from erlmcp.env */
 	uint32_t read_proxies; /* the digest of its value there, at the last check */
+	bool is_reading;       /* a worker thread reads the file, and owns proxies_text */
+	char *proxies_text;    /* its result; see settings_file_read_again() */
 	int64_t checked_us;
 	int64_t differs_us; /* since when a setting has differed, or 0 */
 };
