@@ -180,6 +180,34 @@ def test_places_and_bad_input():
             )
 
 
+def test_secret_instead_of_a_path(tmp_path):
+    """a secret that is written where a path belongs appears in no error"""
+    secret, url = "${secret:misplaced}", "https://127.0.0.1:1/mcp"
+    entries = {
+        "token": {"url": url, "tokenFile": secret},
+        "certificate": {"url": url, "clientCertFile": secret},
+        "key": {"url": url, "clientCertFile": "/dev/null", "clientKeyFile": secret},
+        "variables": server(OLD, envFile=secret),
+        "directory": server(OLD, cwd=secret),
+        "program": server(OLD, command=secret),
+        "grant": server(OLD, sandbox={"read": [secret]}),
+        "address": {"url": secret},
+    }
+    (tmp_path / "wiki.env").write_text(f"TOKEN={NEW}\n")
+    with Gateway(wiki=server(env={}, envFile="${secret:path}"), **entries) as lab:
+        (node,) = start(lab)
+        set_secret(node, "path", str(tmp_path / "wiki.env"))
+        wait_token(node, NEW)
+
+        printed = set_secret(node, "misplaced", "confidential-" * 50, code=3)
+        assert '"tokenFile" has a secret in it, and names no file' in printed
+        printed += edit(node, lambda all_: all_.update(other=entries["token"]), code=1)
+        for command in "status", "upstreams", "upstreams --json", "doctor", "calls --admin":
+            printed += node.admin(*command.split(), code=None).text
+        lines = (printed + lab.log.text()).splitlines()
+        assert [line for line in lines if "confidential" in line] == []
+
+
 def test_prompt():
     """on a terminal, the value is asked for and not shown"""
     with Gateway(wiki=server()) as lab:

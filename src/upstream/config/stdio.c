@@ -127,7 +127,7 @@ static void read_env(struct upstream_config *config, struct error_list *errors)
 		(void)json_object_set_new(all, *name, json_string_nocheck(getenv(*name)));
 	}
 	if (json_get_str(config->entry, "envFile")[0] != '\0' &&
-	    variables_expand_member(config, "envFile", &path, errors))
+	    variables_expand_file_path(config, "envFile", &path, errors))
 		add_env_file(config, path, all, errors);
 	read_env_object(config, all, errors);
 	store_env(config, all, errors);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/env_parser.h"
@@ -565,4 +566,31 @@ bool variables_expand_member(struct upstream_config *config, const char *key, ch
 	ERRORS_IN_MEMBER(errors, key);
 
 	return json_is_string(value) && variables_expand(config, value, key, ret, errors);
+}
+
+static void add_for_member(struct error_list *errors, const char *key, const struct error *error)
+{
+	ERRORS_IN_MEMBER(errors, key);
+
+	error_add_copy(errors, NULL, error);
+}
+
+bool variables_expand_file_path(struct upstream_config *config, const char *key, char **ret,
+                                struct error_list *errors)
+{
+	AUTO_ERROR error = {0};
+
+	if (!variables_expand_member(config, key, ret, errors))
+		return false;
+	if (strstr(json_get_str(config->entry, key), "${secret:") == NULL)
+		return true;
+	if ((*ret)[0] == '/' && path_io_access(*ret, F_OK) == 0)
+		return true;
+	free(*ret);
+	*ret = xstrdup(VARIABLE_PLACEHOLDER);
+	error_set(&error, ST_NOT_FOUND, "\"%s\" has a secret in it, and names no file", key);
+	error_set_fix(&error, "give the absolute path of a file, or use the secret in \"headers\" "
+	                      "or \"env\" instead");
+	add_for_member(errors, key, &error);
+	return false;
 }

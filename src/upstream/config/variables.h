@@ -59,6 +59,12 @@ bool variables_expand_credential(struct upstream_config *config, const json_t *v
 bool variables_expand_member(struct upstream_config *config, const char *key, char **ret,
                              struct error_list *errors);
 
+/* Like variables_expand_member(), for the path of a file with credentials. One that has a shared
+ * secret in it must be absolute and exist. Otherwise, it is probably the credential itself, which
+ * every error about the file would quote. */
+bool variables_expand_file_path(struct upstream_config *config, const char *key, char **ret,
+                                struct error_list *errors);
+
 /* Return a new object with the "default", by ID, of each of the file's "inputs" that the entry
  * refers to. Returns NULL if entry is NULL or not UTF-8. */
 json_t *variables_input_defaults(const json_t *file, const json_t *entry);

@@ -217,6 +217,17 @@ pid_t transport_stdio_pid(const struct transport *transport)
 	return subprocess_pid(((const struct stdio_transport *)transport)->child);
 }
 
+/* A secret in the command would not be recognized once it has been cut off. */
+static void describe_failed_start(const struct upstream_config *config, const char *cause,
+                                  char *reason)
+{
+	char *command = xstrdup(config->argv[0]);
+
+	upstream_redact(config, command, strlen(command) + 1);
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%.512s: %s", command, cause);
+	free(command);
+}
+
 static enum status spawn(const struct upstream *up, struct instance_owner owner, char **env,
                          const struct transport_ops *ops, struct transport **ret, char *reason)
 {
@@ -258,7 +269,7 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 		return ST_OK;
 	}
 	stdio_transport_free(stdio);
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%.512s: %s", up->config->argv[0], cause);
+	describe_failed_start(up->config, cause, reason);
 	return st;
 }
 
