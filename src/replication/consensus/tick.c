@@ -65,7 +65,10 @@ void consensus_tick(struct consensus *c)
 	assert(c->depth == 0);
 	if (!c->started || c->closing || c->failed)
 		return;
-	consensus_flush(c);
+	if (c->batch.n > c->batch.n_deferred)
+		consensus_flush(c);
+	else /* deferred commands outwait heartbeats */
+		consensus_flush_if_due(c);
 	snapshotter_step(c);
 	fetch_step(c);
 	send_window_flush_all(c);

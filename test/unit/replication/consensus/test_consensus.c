@@ -599,7 +599,7 @@ TEST(deferred_command_shares_next_commit_or_commits_alone)
 	uint64_t next;
 
 	rc.now_us += GROUP_COMMIT_DELAY_MAX_US;
-	consensus_flush_if_due(rc.nodes[leader].consensus);
+	consensus_tick(rc.nodes[leader].consensus);
 	next = propose_batch(leader, 1);
 	run_until_completed(next);
 	assert_true(index_of(deferred) == index_of(next));
