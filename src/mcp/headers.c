@@ -133,13 +133,21 @@ void mcp_header_index_tool(json_t *tools, json_t *tool)
 	}
 }
 
+/* Few tools ask for headers, so the others are not decoded. */
 void mcp_header_index_tools(json_t *tools, const json_t *result)
 {
-	json_auto_t *page = payload_expand(result, PAYLOAD_DEPTH_MAX);
-	json_t *tool;
+	enum { PAGE_LEVELS = 2 };
+	json_auto_t *page = NULL;
+	json_t *item;
 	size_t i;
 
-	json_array_foreach (json_object_get(page, "tools"), i, tool) {
+	if (json_object_size(tools) > 0 || payload_may_have_key(result, "x-mcp-header"))
+		page = payload_expand(result, PAGE_LEVELS);
+	json_array_foreach (json_object_get(page, "tools"), i, item) {
+		const bool may_have_headers = payload_may_have_key(item, "x-mcp-header");
+		json_auto_t *tool =
+		    payload_expand(item, may_have_headers ? PAYLOAD_DEPTH_MAX - PAGE_LEVELS : 1);
+
 		(void)json_object_del(tools, definition_name(tool, "name"));
 		mcp_header_index_tool(tools, tool);
 	}

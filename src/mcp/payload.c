@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "lib/base/json_scan.h"
+#include "lib/base/text.h"
 #include "mcp/footprint.h"
 
 enum { NUMBER_TEXT_MAX = 32 }; /* holds any int64_t or double that we format */
@@ -91,12 +92,21 @@ static json_t *opaque_from_buf(struct buf *b)
 	return value;
 }
 
-static json_t *opaque_without_line_breaks(struct bytes_view text)
+static bool has_line_break(struct bytes_view text)
+{
+	return memchr(text.at, '\n', text.len) != NULL || memchr(text.at, '\r', text.len) != NULL;
+}
+
+json_t *payload_new_unchecked(struct bytes_view text)
 {
 	struct buf b = buf_with_limit(SIZE_MAX);
 	uint8_t *out;
 
 	buf_bytes(&b, JSON_OPAQUE_TAG, JSON_OPAQUE_TAG_LEN);
+	if (!has_line_break(text)) {
+		buf_bytes(&b, text.at, text.len);
+		return opaque_from_buf(&b);
+	}
 	out = buf_extend(&b, text.len);
 	for (size_t i = 0; out != NULL && i < text.len; i++) {
 		if (text.at[i] == '\n' || text.at[i] == '\r')
@@ -112,9 +122,8 @@ static json_t *opaque_new(struct bytes_view text, size_t preceding)
 {
 	json_t *value;
 
-	if (preceding < JSON_OPAQUE_TAG_LEN || memchr(text.at, '\n', text.len) != NULL ||
-	    memchr(text.at, '\r', text.len) != NULL)
-		return opaque_without_line_breaks(text);
+	if (preceding < JSON_OPAQUE_TAG_LEN || has_line_break(text))
+		return payload_new_unchecked(text);
 	/* Jansson always copies a string. To avoid a second copy, include the preceding bytes and
 	 * overwrite them with the tag. */
 	value = json_stringn_nocheck((const char *)text.at - JSON_OPAQUE_TAG_LEN,
@@ -510,13 +519,47 @@ bool payload_find(struct bytes_view text, const char *key, struct bytes_view *re
 	return found;
 }
 
+/* Return whether JSON text has what looks like an escape sequence for a character of key. */
+static bool has_escape_for(const char *text, const char *key)
+{
+	static const char prefix[] = "\\u00";
+
+	if (strpbrk(key, "\"\\/\b\f\n\r\t") != NULL) /* these also have short ones */
+		return strchr(text, '\\') != NULL;
+	while ((text = strstr(text, prefix)) != NULL) {
+		int high;
+		int low;
+
+		text += strlen(prefix);
+		high = hex_digit_value((uint8_t)text[0]);
+		low = high < 0 ? -1 : hex_digit_value((uint8_t)text[1]);
+		if (low >= 0 && memchr(key, high * 16 + low, strlen(key)) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* Jansson terminates its strings, and JSON has no NUL. strstr() is much faster than memmem(). */
+bool payload_may_have_key(const json_t *value, const char *key)
+{
+	const char *text = (const char *)payload_bytes(value).at;
+
+	if (!payload_is_opaque(value) || key[0] == '\0')
+		return value != NULL;
+	for (const char *at = text; (at = strstr(at, key)) != NULL; at++) {
+		if (at > text && at[-1] == '"' && at[strlen(key)] == '"')
+			return true;
+	}
+	return has_escape_for(text, key);
+}
+
 json_t *payload_member(const json_t *object, const char *key)
 {
 	struct bytes_view text;
 
 	if (!payload_is_opaque(object))
 		return json_incref(json_object_get(object, key));
-	if (!payload_find(payload_bytes(object), key, &text))
+	if (!payload_may_have_key(object, key) || !payload_find(payload_bytes(object), key, &text))
 		return NULL;
 	return payload_parse(text, &(struct payload_shape){.mode = PAYLOAD_EXACT}, SIZE_MAX, NULL);
 }

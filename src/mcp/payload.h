@@ -62,6 +62,8 @@ json_t *payload_parse_or_explain(struct bytes_view text, const struct payload_sh
                                  size_t max_bytes, struct error *error);
 /* Validate text and return it as a new PAYLOAD_OPAQUE value, or NULL if it is not JSON. */
 json_t *payload_new(struct bytes_view text);
+/* Like payload_new(), for a valid object, array, string or number without surrounding space. */
+json_t *payload_new_unchecked(struct bytes_view text);
 
 /* Lower the process-wide limit on the decoded form of one value from PAYLOAD_TREE_BYTES_MAX to
  * bytes. Call it before starting the thread that decodes payloads. */
@@ -95,6 +97,9 @@ json_t *payload_member(const json_t *object, const char *key);
 /* Point *ret at the text of a member of the JSON object in text, without copying it. Otherwise like
  * payload_member(). Returns false if there is no such member. */
 bool payload_find(struct bytes_view text, const char *key, struct bytes_view *ret);
+/* Return false if a quick search shows that no object in value, at any depth, has the key. key must
+ * be ASCII. */
+bool payload_may_have_key(const json_t *value, const char *key);
 /* Decode an opaque value as PAYLOAD_EXACT. An ordinary value is returned as it is. Returns a new
  * reference, or NULL if value is NULL or needs more than payload_tree_limit(). */
 json_t *payload_expand(const json_t *value, unsigned levels);

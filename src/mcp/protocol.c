@@ -142,12 +142,30 @@ json_t *mcp_session_version_error_data(const char *requested)
 	return json_pack("{s:o, s:s}", "supported", supported, "requested", requested);
 }
 
-/* Searching is much faster than scanning, and most results have no such member. */
+/* Return whether the text between at and end starts with a colon and the value true. */
+static bool is_followed_by_true(const uint8_t *at, const uint8_t *end)
+{
+	while (at < end && (*at == ':' || *at <= ' '))
+		at++;
+	return at < end && *at == 't';
+}
+
+/* Searching is much faster than scanning, and in most results, nothing even looks like the member
+ * with the value true. */
 bool mcp_result_is_error(struct bytes_view result)
 {
+	static const char key[] = "\"isError\"";
+	struct bytes_view rest = result;
 	struct bytes_view value;
+	const uint8_t *at;
 
-	return result.len > 0 &&
-	       memmem(result.at, result.len, "isError", strlen("isError")) != NULL &&
-	       payload_find(result, "isError", &value) && value.at[0] == 't';
+	while (rest.len > 0 && (at = memmem(rest.at, rest.len, key, strlen(key))) != NULL) {
+		const uint8_t *const end = rest.at + rest.len;
+
+		at += strlen(key);
+		if (is_followed_by_true(at, end))
+			return payload_find(result, "isError", &value) && value.at[0] == 't';
+		rest = (struct bytes_view){at, (size_t)(end - at)};
+	}
+	return false;
 }

@@ -7,6 +7,7 @@
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "lib/base/json_scan.h"
 #include "mcp/note.h"
 
 #define REISSUE_NOTE                                                                              \
@@ -36,12 +37,17 @@ void sessionless_send_result(struct response *response, json_t *result)
 static json_t *default_cache_fields(struct bytes_view result)
 {
 	json_t *fields = sessionless_mark_cacheable(json_object(), "private");
+	struct json_scanner s = json_scanner_of(result);
+	const bool is_object = json_scan_enter(&s, '{');
+	struct bytes_view key;
 	struct bytes_view value;
 
-	if (payload_find(result, "ttlMs", &value))
-		(void)json_object_del(fields, "ttlMs");
-	if (payload_find(result, "cacheScope", &value))
-		(void)json_object_del(fields, "cacheScope");
+	while (is_object && json_scan_next_member(&s, &key) && json_scan_value(&s, &value)) {
+		if (json_string_equals(key, "ttlMs"))
+			(void)json_object_del(fields, "ttlMs");
+		else if (json_string_equals(key, "cacheScope"))
+			(void)json_object_del(fields, "cacheScope");
+	}
 	return fields;
 }
 
@@ -50,17 +56,18 @@ static json_t *default_cache_fields(struct bytes_view result)
 static void put_cacheable_result(struct buf *out, const struct gateway *gw,
                                  struct bytes_view result)
 {
-	struct bytes_view scope;
+	json_auto_t *defaults = default_cache_fields(result);
+	const bool has_own_scope = json_object_get(defaults, "cacheScope") == NULL;
 	AUTO_BUF patched = buf_with_limit(SIZE_MAX);
 
-	if (access_has_rules(gw) && payload_find(result, "cacheScope", &scope)) {
+	if (access_has_rules(gw) && has_own_scope) {
 		json_auto_t *patch = json_pack("{s:s}", "cacheScope", "private");
 
 		payload_patch(&patched, result, patch);
 		result = buf_view(&patched);
 	}
 	if (buf_status(&patched) == ST_OK)
-		mcp_splice_result_meta(out, result, default_cache_fields(result));
+		mcp_splice_result_meta(out, result, json_incref(defaults));
 	else
 		out->st = buf_status(&patched);
 }

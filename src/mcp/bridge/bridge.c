@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/json_scan.h"
 #include "lib/base/json_text.h"
 #include "lib/base/queue.h"
 #include "mcp/bridge/failover.h"
@@ -70,6 +71,12 @@ struct bridge {
 
 /* --- Client output --------------------------------------------------------------------------- */
 
+static void replace_with_spaces(uint8_t *at, const uint8_t *end, char c)
+{
+	while ((at = memchr(at, c, (size_t)(end - at))) != NULL)
+		*at = ' ';
+}
+
 /* Queue a serialized JSON-RPC message for the client as a single line. */
 static void send_to_client(struct bridge *b, struct bytes_view text)
 {
@@ -78,8 +85,10 @@ static void send_to_client(struct bridge *b, struct bytes_view text)
 	if (dst == NULL)
 		return;
 	/* In JSON, raw newlines occur only between tokens, so they can be replaced with spaces. */
-	for (size_t i = 0; i < text.len; i++)
-		dst[i] = text.at[i] == '\n' || text.at[i] == '\r' ? ' ' : text.at[i];
+	if (text.len > 0)
+		memcpy(dst, text.at, text.len);
+	replace_with_spaces(dst, dst + text.len, '\n');
+	replace_with_spaces(dst, dst + text.len, '\r');
 	dst[text.len] = '\n';
 }
 
@@ -312,20 +321,48 @@ static void release_held_calls(struct bridge *b, const char *failure)
 	}
 }
 
-/* Cache a page of the tool list. `result` is NULL if the request failed. */
+/* Consume the next value, and remember whether the tool that it defines is read-only. */
+static void cache_tool(struct bridge *b, struct json_scanner *s)
+{
+	AUTO_BUF name = buf_with_limit(SIZE_MAX);
+	bool is_read_only = false;
+	bool has_name = false;
+	struct bytes_view key;
+	struct bytes_view value;
+
+	if (!json_scan_enter(s, '{')) {
+		(void)json_scan_value(s, &value);
+		return;
+	}
+	while (json_scan_next_member(s, &key) && json_scan_value(s, &value)) {
+		if (json_string_equals(key, "name")) {
+			buf_reset(&name);
+			has_name = value.at[0] == '"' && json_string_unescape(&name, value);
+		} else if (json_string_equals(key, "annotations")) {
+			is_read_only =
+			    payload_find(value, "readOnlyHint", &value) && value.at[0] == 't';
+		}
+	}
+	if (has_name && buf_text(&name) != NULL && strlen(buf_text(&name)) == name.len)
+		(void)json_object_set_new(b->tools, buf_text(&name), json_boolean(is_read_only));
+}
+
+/* Cache a page of the tool list. `result` is opaque, or NULL if the request failed. */
 static void handle_tool_page(struct bridge *b, const struct request *r, const json_t *result)
 {
-	json_t *cursor = json_object_get(result, "nextCursor");
-	json_t *tool;
-	size_t i;
+	json_auto_t *cursor = r->internal ? payload_member(result, "nextCursor") : NULL;
+	struct json_scanner s = json_scanner_of(payload_bytes(result));
+	const bool is_object = json_scan_enter(&s, '{');
+	struct bytes_view key;
+	struct bytes_view value;
 
-	json_array_foreach (json_object_get(result, "tools"), i, tool) {
-		const char *name = json_opt_str(tool, "name");
-		const json_t *hint =
-		    json_object_get(json_object_get(tool, "annotations"), "readOnlyHint");
-
-		if (name != NULL)
-			(void)json_object_set_new(b->tools, name, json_boolean(json_is_true(hint)));
+	while (is_object && json_scan_next_member(&s, &key)) {
+		if (!json_string_equals(key, "tools") || !json_scan_enter(&s, '[')) {
+			(void)json_scan_value(&s, &value);
+			continue;
+		}
+		while (json_scan_next_element(&s))
+			cache_tool(b, &s);
 	}
 	if (r->internal && payload_type(cursor) == JSON_STRING && b->tool_pages < TOOL_PAGES_MAX)
 		request_tool_page(b, json_object_get(r->params, "_meta"), cursor);
@@ -679,13 +716,14 @@ static bool check_duplicate_ack(struct request *r, const struct rpc_message *mes
 static void complete_request(struct bridge *b, struct request *r, const json_t *result,
                              struct bytes_view text)
 {
-	enum { LEVELS = 4 }; /* down to result.tools[].annotations */
-	json_auto_t *decoded = r->kind == REQUEST_OTHER ? NULL : payload_expand(result, LEVELS);
+	enum { LEVELS = 4 };
+	json_auto_t *decoded =
+	    r->kind == REQUEST_INITIALIZE ? payload_expand(result, LEVELS) : NULL;
 
 	if (r->kind == REQUEST_INITIALIZE && result != NULL)
 		handle_initialize_result(b, r, decoded);
 	else if (r->kind == REQUEST_TOOLS_LIST)
-		handle_tool_page(b, r, decoded);
+		handle_tool_page(b, r, result);
 	if (!r->internal)
 		send_to_client(b, text);
 	request_free(r);

@@ -156,3 +156,26 @@ TEST(strings_are_converted_as_by_jansson)
 		free(ascii);
 	}
 }
+
+static bool has_member(const char *text, const char *key)
+{
+	json_auto_t *object = payload_new(text_view(text));
+	json_auto_t *member = payload_member(object, key);
+
+	assert_non_null(object);
+	return member != NULL;
+}
+
+TEST(members_are_found_however_their_keys_are_spelled)
+{
+	json_auto_t *prose = payload_new(text_view("{\"text\":\"during \\\"uri\\\" \\u00f6\"}"));
+
+	assert_true(has_member("{\"a\":\"during\",\"uri\":1}", "uri"));
+	assert_true(has_member("{\"a\":\"\\u00f6\",\"\\u0075ri\":1}", "uri"));
+	assert_true(has_member("{\"\\u005Fmeta\":1}", "_meta"));
+	assert_true(has_member("{\"ui\\/resourceUri\":1}", "ui/resourceUri"));
+	assert_true(has_member("{\"\":1}", ""));
+	assert_false(has_member("{\"a\":{\"uri\":1}}", "uri"));
+	assert_false(has_member("{\"a\":\"\\\\u00\"}", "uri"));
+	assert_false(payload_may_have_key(prose, "uri"));
+}

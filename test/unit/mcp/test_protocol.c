@@ -35,3 +35,20 @@ TEST(existing_fields_are_merged_in_any_spelling)
 	assert_spliced("{\"result\\u0054ype\":\"task\",\"_meta\":null}",
 	               "{" ADDED SERVER_INFO "}}");
 }
+
+static bool is_error(const char *result)
+{
+	return mcp_result_is_error(text_view(result));
+}
+
+TEST(only_the_last_top_level_member_makes_a_result_an_error)
+{
+	assert_true(is_error("{\"isError\":true}"));
+	assert_true(is_error("{\"a\":{\"isError\":false},\"isError\" :\ttrue}"));
+	assert_true(is_error("{\"isError\":false,\"isError\":true}"));
+	assert_false(is_error("{\"isError\":true,\"isError\":false}"));
+	assert_false(is_error("{\"a\":{\"isError\":true},\"isError\":false}"));
+	assert_false(is_error("{\"a\":\"{\\\"isError\\\":true}\"}"));
+	assert_false(is_error("{\"a\":\"isError\"}"));
+	assert_false(is_error(""));
+}
