@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/json_scan.h"
 #include "lib/base/json_text.h"
 #include "mcp/apps.h"
 #include "mcp/capabilities.h"
@@ -13,12 +14,20 @@
 #include "upstream/catalog/catalog.h"
 #include "upstream/core/state.h"
 
+/* A result can be large, so it is edited in one pass over its text. */
 struct link_rewriter {
 	struct catalog_view view;
 	struct catalog_source *source; /* the upstream that sent the result */
 	const char *requested;         /* the URI that was read, as the client sent it, or NULL */
-	bool changed;
+	struct json_scanner scanner;
+	struct buf out;        /* the edited text; empty until the first change */
+	const uint8_t *copied; /* the end of the text that has been copied or skipped */
+	struct buf uri;        /* the current one, decoded */
+	bool item_has_page;    /* the current item links to a page, or embeds one */
 };
+
+/* The objects in a result's array, from the outside in. */
+enum level { IN_MESSAGE, IN_BLOCK, IN_RESOURCE };
 
 const char *upstream_unqualified_uri(const struct upstream *up, const struct call *call,
                                      const char *uri)
@@ -55,73 +64,114 @@ static const char *qualifier_of(struct link_rewriter *rewriter, const char *uri)
 	return catalog_view_needs_qualifier(&rewriter->view, source, uri) ? source->uri_prefix : "";
 }
 
-static void rewrite_uri(struct link_rewriter *rewriter, json_t *object)
+/* Copy the text up to `from`, and leave out the text from there to `to`. */
+static void cut_text(struct link_rewriter *rewriter, const uint8_t *from, const uint8_t *to)
 {
-	const json_t *value = json_object_get(object, "uri");
-	const char *uri = json_string_value(value);
-	const char *qualifier;
+	buf_bytes(&rewriter->out, rewriter->copied, (size_t)(from - rewriter->copied));
+	rewriter->copied = to;
+}
 
-	if (uri == NULL || strlen(uri) != json_string_length(value) ||
-	    strlen(uri) > CATALOG_URI_MAX)
+/* value is the text of a "uri" member. One with an unpaired surrogate is not valid text, but a host
+ * can still take it for the URI of a page. */
+static void rewrite_uri(struct link_rewriter *rewriter, struct bytes_view value)
+{
+	const char *qualifier;
+	const char *uri;
+	bool is_text;
+
+	if (value.at[0] != '"')
+		return;
+	buf_reset(&rewriter->uri);
+	is_text = json_string_unescape(&rewriter->uri, value);
+	uri = buf_text(&rewriter->uri);
+	json_require_memory(&rewriter->uri);
+	if (!is_text || apps_is_page(uri))
+		rewriter->item_has_page = true;
+	if (!is_text || strlen(uri) != rewriter->uri.len || rewriter->uri.len > CATALOG_URI_MAX)
 		return;
 	qualifier = qualifier_of(rewriter, uri);
 	if (qualifier[0] == '\0')
 		return;
-	(void)json_object_set_new(object, "uri", json_sprintf("%s%s", qualifier, uri));
-	rewriter->changed = true;
+	cut_text(rewriter, value.at + 1, value.at + 1);
+	buf_bytes(&rewriter->out, qualifier, strlen(qualifier)); /* it is percent-encoded */
 }
 
-/* An opaque string is not valid text, but a host can still take it for the URI of a page. */
-static bool names_page(const json_t *object)
+/* Consume the next value. If an object repeats a key, a client may use any of the members. */
+/* NOLINTNEXTLINE(misc-no-recursion): each call is for a deeper level */
+static void rewrite_object(struct link_rewriter *rewriter, enum level level)
 {
-	json_auto_t *uri = payload_member(object, "uri");
+	struct json_scanner *s = &rewriter->scanner;
+	struct bytes_view key;
+	struct bytes_view value;
 
-	if (payload_type(uri) != JSON_STRING)
-		return false;
-	return payload_is_opaque(uri) || apps_is_page(json_string_value(uri));
+	if (!json_scan_enter(s, '{')) {
+		(void)json_scan_value(s, &value);
+		return;
+	}
+	while (json_scan_next_member(s, &key)) {
+		const bool is_uri = level != IN_MESSAGE && json_string_equals(key, "uri");
+
+		if (level == IN_MESSAGE && json_string_equals(key, "content"))
+			rewrite_object(rewriter, IN_BLOCK);
+		else if (level == IN_BLOCK && json_string_equals(key, "resource"))
+			rewrite_object(rewriter, IN_RESOURCE);
+		else if (json_scan_value(s, &value) && is_uri)
+			rewrite_uri(rewriter, value);
+	}
 }
 
-/* Any of the objects may be opaque, for example because it repeats a key. */
-static bool has_page(json_t *item, bool is_message)
+/* Consume the items of an entered array. Some hosts display an embedded page, so those are removed
+ * like the links to one. An item takes the comma before it along. */
+static void rewrite_array(struct link_rewriter *rewriter, enum level level)
 {
-	json_auto_t *block = is_message ? payload_member(item, "content") : json_incref(item);
-	json_auto_t *resource = payload_member(block, "resource");
+	/* The entry node has decided whether its endpoint may read a page. */
+	const bool removes_pages = rewriter->view.hides_apps && rewriter->requested == NULL;
+	struct json_scanner *s = &rewriter->scanner;
+	const uint8_t *const first = s->at;
+	bool has_kept_item = false;
 
-	return names_page(block) || names_page(resource);
+	for (const uint8_t *start = first; json_scan_next_element(s); start = s->at) {
+		const uint8_t *const copied = rewriter->copied;
+		const size_t out_len = rewriter->out.len;
+
+		if (!has_kept_item && start != first)
+			cut_text(rewriter, start, s->at);
+		rewriter->item_has_page = false;
+		rewrite_object(rewriter, level);
+		if (!removes_pages || !rewriter->item_has_page) {
+			has_kept_item = true;
+			continue;
+		}
+		rewriter->copied = copied;
+		rewriter->out.len = out_len;
+		cut_text(rewriter, start, s->at);
+	}
 }
 
 /* Return a new reference to result, with the links and embedded resources in its array `key`
- * rewritten. Some hosts display an embedded page, so those are removed like the links to one.
- * Returns NULL if the array is too complex to be searched for them. */
+ * rewritten. */
 static json_t *rewrite_items(struct link_rewriter *rewriter, json_t *result, const char *key)
 {
-	const bool messages = strcmp(key, "messages") == 0;
-	/* The entry node has decided whether its endpoint may read a page. */
-	const bool removes_pages = rewriter->view.hides_apps && rewriter->requested == NULL;
-	json_auto_t *opaque = payload_member(result, key);
-	json_auto_t *items = payload_expand(opaque, messages ? 4 : 3);
-	json_t *kept;
-	json_t *item;
-	size_t i;
+	struct json_scanner *s = &rewriter->scanner;
+	struct bytes_view name;
+	struct bytes_view value;
 
-	if (removes_pages && opaque != NULL && items == NULL)
-		return NULL;
-	kept = json_array();
-	json_array_foreach (items, i, item) {
-		json_t *block = messages ? json_object_get(item, "content") : item;
-
-		if (removes_pages && has_page(item, messages)) {
-			rewriter->changed = true;
-			continue;
-		}
-		rewrite_uri(rewriter, block);
-		rewrite_uri(rewriter, json_object_get(block, "resource"));
-		(void)json_array_append(kept, item);
+	*s = json_scanner_of(payload_bytes(result));
+	if (!json_scan_enter(s, '{'))
+		return json_incref(result);
+	rewriter->copied = s->begin;
+	while (json_scan_next_member(s, &name)) {
+		if (json_string_equals(name, key) && json_scan_enter(s, '['))
+			rewrite_array(rewriter,
+			              strcmp(key, "messages") == 0 ? IN_MESSAGE : IN_BLOCK);
+		else
+			(void)json_scan_value(s, &value);
 	}
-	if (rewriter->changed)
-		return payload_patched(result, json_pack("{s:o}", key, kept));
-	json_decref(kept);
-	return json_incref(result);
+	if (rewriter->copied == s->begin)
+		return json_incref(result);
+	cut_text(rewriter, s->end, s->end);
+	json_require_memory(&rewriter->out);
+	return payload_new_unchecked(buf_view(&rewriter->out));
 }
 
 /* Return a new reference to the result of skills/get, with the URIs of its skill qualified. */
@@ -137,21 +187,15 @@ static json_t *qualify_skill(const struct upstream *up, json_t *result)
 	return patch == NULL ? json_incref(result) : payload_patched(result, patch);
 }
 
-static bool contains(struct bytes_view text, const char *needle)
-{
-	return memmem(text.at, text.len, needle, strlen(needle)) != NULL;
-}
-
-/* Return false if a quick search shows that no "uri" in the result needs a qualifier. The key may
- * be spelled with escapes. */
+/* Return false if a quick search shows that no "uri" in the result needs a qualifier. */
 static bool may_need_qualifiers(const struct upstream *up, const struct call *call,
-                                const char *requested, struct bytes_view text)
+                                const char *requested, const json_t *result)
 {
 	/* A node's only server receives every URI that is not qualified. */
 	if (!upstream_set_merges_servers(up->set, NULL) &&
 	    upstream_unqualified_uri(up, call, requested) == requested)
 		return false;
-	return contains(text, "\"uri\"") || contains(text, "\\u006") || contains(text, "\\u007");
+	return payload_may_have_key(result, "uri");
 }
 
 /* Open the view of the call's client on /mcp. Returns false if up is not in it. In either case, the
@@ -183,19 +227,22 @@ static json_t *qualify_content(const struct upstream *up, const struct overrides
 	                                                     [CATALOG_TEMPLATE] = "contents",
 	                                                     [CATALOG_PROMPT] = "messages"};
 	const char *key = keys[call->entry->kind];
-	struct link_rewriter rewriter = {.requested = json_opt_str(call->params, "uri")};
+	struct link_rewriter rewriter = {.requested = json_opt_str(call->params, "uri"),
+	                                 .out = buf_with_limit(SIZE_MAX),
+	                                 .uri = buf_with_limit(SIZE_MAX)};
 
 	if (call->entry->kind == CATALOG_SKILL &&
 	    upstream_unqualified_uri(up, call, rewriter.requested) != rewriter.requested)
 		return qualify_skill(up, result);
-	if (key == NULL ||
-	    !may_need_qualifiers(up, call, rewriter.requested, payload_bytes(result)))
+	if (key == NULL || !may_need_qualifiers(up, call, rewriter.requested, result))
 		return json_incref(result);
 	if (strcmp(key, "contents") != 0)
 		rewriter.requested = NULL;
 	result = open_view(&rewriter, up, overrides, call) ? rewrite_items(&rewriter, result, key)
 	                                                   : json_incref(result);
 	free(rewriter.view.sources);
+	buf_close(&rewriter.out);
+	buf_close(&rewriter.uri);
 	return result;
 }
 
