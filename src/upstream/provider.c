@@ -21,6 +21,7 @@
 #include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
 #include "upstream/instance/state_loss.h"
+#include "upstream/instance/throttle.h"
 #include "upstream/package/package.h"
 #include "upstream/process/pool.h"
 #include "upstream/provider/result.h"
@@ -194,6 +195,15 @@ static bool is_active(struct provider *provider, const struct affinity_key *key)
 	        (up->config->scope == UPSTREAM_SCOPE_CLUSTER && instance_is_running(inst)));
 }
 
+static void resume_call(struct provider *provider, struct call *call)
+{
+	const struct upstream_call *pending = call->provider_data;
+
+	(void)provider;
+	if (pending != NULL)
+		throttle_review(pending->instance);
+}
+
 bool provider_is_upstream(const struct provider *provider)
 {
 	return provider->start == upstream_start_call;
@@ -251,6 +261,7 @@ struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *
 	    .start = upstream_start_call,
 	    .cancel = upstream_cancel_call,
 	    .timeout_ms = upstream_timeout_ms,
+	    .resume = resume_call,
 	    .affinity = config->scope == UPSTREAM_SCOPE_NODE ? NULL : &up->affinity};
 	up->catalog = upstream_catalog_new(config->name);
 	up->account = pool_account_new();

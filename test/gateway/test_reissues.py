@@ -620,8 +620,9 @@ def test_held_logs_are_bounded(lab, user):
     call.release()
     request = call.send(lab.owner)
     assert request.outcome() == "run 1"
-    numbers = [int(data) for data in request.notifications()]
-    assert numbers == list(range(HELD_BYTES_MAX // log_bytes))
+    *numbers, notice = request.notifications()
+    assert list(map(int, numbers)) == list(range(HELD_BYTES_MAX // log_bytes))
+    assert notice.startswith("Log messages are missing here")
 
 
 def test_question_is_not_held_back(lab, user):

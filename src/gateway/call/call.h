@@ -44,8 +44,10 @@ enum {
 	JOURNAL_DELAY_MS = 20,
 	/* Further delay for a call with late_journal. It bounds the work that a restart repeats. */
 	LATE_JOURNAL_DELAY_MS = 1000,
-	/* Maximum bytes of progress and log notifications buffered for one call. */
-	NOTIFICATION_BUFFER_MAX = 1 << 20,
+	/* Bytes of progress and log notifications that wait for a call's journal before its
+	 * provider is asked to pause. The maximum leaves room for what that has already read. */
+	NOTIFICATION_BUFFER_PAUSE = 1 << 20,
+	NOTIFICATION_BUFFER_MAX = 16 << 20,
 };
 
 /* What this node is doing with a call. */

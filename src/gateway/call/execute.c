@@ -150,6 +150,11 @@ static enum client_presence get_presence(struct call *c)
 	return call->client.sessionless || call->is_task ? CLIENT_DETACHED : CLIENT_DISCONNECTED;
 }
 
+static bool is_congested(struct call *c)
+{
+	return gateway_call_is_congested(gateway_call_of(c));
+}
+
 static const struct call_ops call_ops = {.complete = on_result,
                                          .fail = on_fail,
                                          .progress = on_progress,
@@ -158,7 +163,8 @@ static const struct call_ops call_ops = {.complete = on_result,
                                          .notify_changed = on_changed,
                                          .promote_to_task = on_promote_to_task,
                                          .reroute = on_reroute,
-                                         .presence = get_presence};
+                                         .presence = get_presence,
+                                         .is_congested = is_congested};
 
 static void start_provider(struct gateway_call *call)
 {

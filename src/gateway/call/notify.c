@@ -115,6 +115,36 @@ void gateway_call_send_notifications(struct gateway_call *call, struct bytes_vie
 		relay_send(call, FORWARD_NOTIFY, 0, batch);
 }
 
+bool gateway_call_is_congested(const struct gateway_call *call)
+{
+	if (call->replication == CALL_JOURNALING)
+		return call->notifications.len >= NOTIFICATION_BUFFER_PAUSE;
+	return !queue_empty(&call->relays) && call->gateway->calls->backlog.bytes > 0;
+}
+
+static void clear_buffer(struct gateway_call *call)
+{
+	buf_close(&call->notifications);
+	buf_init(&call->notifications, NOTIFICATION_BUFFER_MAX);
+}
+
+void gateway_call_flush_notifications(struct gateway_call *call)
+{
+	const bool at_provider = call->state == CALL_RUNNING && call->policy_query == NULL;
+	const bool was_full = call->notifications.len >= NOTIFICATION_BUFFER_PAUSE;
+
+	if (was_full && at_provider) {
+		struct provider *provider = call->invocation.entry->provider;
+
+		if (provider->resume != NULL)
+			provider->resume(provider, &call->invocation);
+	}
+	if (call->replication == CALL_JOURNALED)
+		gateway_call_send_notifications(call, buf_view(&call->notifications));
+	if (call->replication == CALL_JOURNALED || was_full)
+		clear_buffer(call);
+}
+
 /* Return the request's progress token, or NULL if it did not request progress. Any later request of
  * a sessionless call may do so, and its subscriber substitutes that token. */
 static json_t *progress_token(const struct gateway_call *call)

@@ -10,6 +10,15 @@
 /* Send a batch of notifications to the call's subscribers and entry nodes. */
 void gateway_call_send_notifications(struct gateway_call *call, struct bytes_view batch);
 
+/* Return whether the call's notifications are piling up, either for its journal or for the peer
+ * link. */
+bool gateway_call_is_congested(const struct gateway_call *call);
+
+/* Call this when an attempt to create the journal has ended. Sends the notifications that have
+ * waited for it, and resumes the provider. If it has failed, they wait for the next attempt, unless
+ * they fill the buffer: a call that cannot get a journal must still reach its result. */
+void gateway_call_flush_notifications(struct gateway_call *call);
+
 /* The following functions return true if a notification is buffered until the call has a journal,
  * which the caller must then start. */
 

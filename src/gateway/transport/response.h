@@ -79,6 +79,7 @@ struct response {
 	/* Notifications that wait for the stream to start (transport/subscriber.c): */
 	struct buf held_logs;     /* as SSE events */
 	struct buf held_progress; /* the latest, as a JSON-RPC message */
+	bool has_cut_logs;        /* held_logs is full, and ends with a notice of that */
 
 	enum tasks_request task; /* requested task operation */
 	/* For the task methods of a session; owned, and otherwise NULL: */

@@ -153,14 +153,33 @@ static bool holds_back(const struct response *response)
 	       request->has_idempotency_key && !request->resends_streams;
 }
 
+/* The notice has the level of the first message that it replaces, which the client has accepted. */
+static void cut_held_logs(struct response *response, struct bytes_view message)
+{
+	json_auto_t *patch = json_pack(
+	    "{s:{s:s, s:s}}", "params", "logger", "erlmcp", "data",
+	    "Log messages are missing here: only 64 KiB are kept until the response starts.");
+	AUTO_BUF notice = buf_with_limit(SIZE_MAX);
+
+	payload_patch(&notice, message, patch);
+	if (buf_status(&notice) == ST_OK && notice.len <= HELD_BYTES_MAX)
+		sse_append_event(&response->held_logs, NULL, -1, buf_view(&notice));
+	response->has_cut_logs = true;
+}
+
 static void hold_back(struct response *response, struct bytes_view message, bool is_progress)
 {
 	if (is_progress) {
 		buf_reset(&response->held_progress);
 		buf_bytes(&response->held_progress, message.at, message.len);
-	} else if (response->held_logs.len + message.len <= HELD_BYTES_MAX) {
-		sse_append_event(&response->held_logs, NULL, -1, message);
+		return;
 	}
+	if (response->has_cut_logs)
+		return;
+	if (response->held_logs.len + message.len <= HELD_BYTES_MAX)
+		sse_append_event(&response->held_logs, NULL, -1, message);
+	else
+		cut_held_logs(response, message);
 }
 
 static void send_task_message(struct response *response, struct bytes_view message, bool is_final)

@@ -275,6 +275,20 @@ static void client_send_response(struct mcp_client *c, struct buf *text)
 	client_send(c, &(struct mcp_outgoing){.rpc.kind = RPC_RESPONSE}, text);
 }
 
+static void expand_lists(const struct mcp_client *c, const struct mcp_client_event *event)
+{
+	const struct mcp_client_config *config = &c->config;
+
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		const json_t *known = NULL;
+
+		if (config->known_items != NULL)
+			known =
+			    config->known_items(config->known_items_arg, event->generation, kind);
+		mcp_list_expand(json_object_get(event->value, catalog_kinds[kind].list), known);
+	}
+}
+
 bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret)
 {
 	struct queued_event *front = QUEUE_FIRST(struct queued_event, &c->events, link);
@@ -295,7 +309,7 @@ bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret)
 	queue_remove(&front->link);
 	/* A batch can finish all lists at once, but only one is decoded at a time. */
 	if (front->event.type == CLIENT_EV_LISTS)
-		mcp_lists_expand(front->event.value);
+		expand_lists(c, &front->event);
 	c->current_event = front;
 	*ret = c->current_event->event;
 	return true;
@@ -1705,7 +1719,7 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 			client_finish_call(c, r, m->result, m->error);
 		return;
 	}
-	result = r->kind == REQUEST_LIST ? payload_expand(m->result, PAYLOAD_DEPTH_MAX)
+	result = r->kind == REQUEST_LIST ? payload_expand(m->result, MCP_LIST_PAGE_LEVELS)
 	                                 : footprint_expand_small(m->result, PAYLOAD_DEPTH_MAX);
 	if (m->result != NULL && !json_is_object(result))
 		client_reject_response(c, now_ms, r->id,

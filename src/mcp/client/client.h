@@ -21,6 +21,7 @@
 #include "lib/base/cursor.h"
 #include "lib/base/json.h"
 #include "lib/base/status.h"
+#include "mcp/catalog.h"
 #include "mcp/client/message.h"
 #include "mcp/protocol.h"
 #include "telemetry/audit/redact.h"
@@ -114,6 +115,11 @@ struct mcp_client_config {
 	/* Removes secrets from the server's text before it is quoted in a reason; or NULL. */
 	redact_cb redact;
 	const void *redact_arg; /* borrowed for the lifetime of the client */
+	/* Returns a borrowed array of decoded items that the server will probably list, or NULL.
+	 * CLIENT_EV_LISTS then shares those that are unchanged. May be NULL. */
+	const json_t *(*known_items)(const void *arg, enum mcp_generation generation,
+	                             enum catalog_kind kind);
+	const void *known_items_arg; /* borrowed for the lifetime of the client */
 };
 
 /* Return a new object with the capabilities that a client with this configuration declares. If

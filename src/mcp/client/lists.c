@@ -101,21 +101,41 @@ bool mcp_list_begin(struct mcp_list *list, int64_t now_ms)
 	return true;
 }
 
-/* Charge value to the list's limits. Returns false if they are exceeded. */
-static bool charge(struct mcp_list *list, const json_t *value)
+/* Remove the spaces between the tokens of JSON text, and return about how many values it has. */
+static size_t compact_and_count(struct buf *text)
 {
-	AUTO_BUF text = buf_with_limit(MCP_LIST_BYTES_MAX);
+	uint8_t *const base = text->base;
+	const size_t len = text->len;
 	bool in_string = false;
+	size_t values = 0;
+	size_t kept = 0;
 
-	rpc_put_value(&text, value);
-	list->bytes += buf_status(&text) == ST_OK ? text.len : MCP_LIST_BYTES_MAX + 1;
-	for (size_t i = 0; i < text.len; i++) {
-		const uint8_t c = text.base[i];
+	for (size_t i = 0; i < len; i++) {
+		const uint8_t c = base[i];
 
-		in_string = in_string != (c == '"');
-		list->values += !in_string && (c == ',' || c == '[' || c == '{');
-		i += c == '\\';
+		if (!in_string && c <= ' ')
+			continue;
+		base[kept++] = c;
+		if (c == '\\')
+			base[kept++] = base[++i];
+		else if (c == '"')
+			in_string = !in_string;
+		else if (!in_string && (c == ',' || c == '[' || c == '{'))
+			values++;
 	}
+	text->len = kept;
+	return values;
+}
+
+/* Replace the contents of text with the compact form of value, and charge that to the list's
+ * limits. Returns false if they are exceeded. */
+static bool charge(struct mcp_list *list, const json_t *value, struct buf *text)
+{
+	buf_reset(text);
+	payload_write(text, value);
+	json_require_memory(text);
+	list->values += compact_and_count(text);
+	list->bytes += text->len;
 	if (list->bytes <= MCP_LIST_BYTES_MAX && list->values <= MCP_LIST_VALUES_MAX &&
 	    json_array_size(list->items) < CATALOG_ENTRIES_MAX &&
 	    json_object_size(list->cursors) < MCP_LIST_PAGES_MAX)
@@ -129,17 +149,20 @@ json_t *mcp_list_add_page(struct mcp_list *list, const json_t *result)
 {
 	json_t *cursor = json_object_get(result, "nextCursor");
 	const struct bytes_view key = payload_stored_bytes(cursor);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	json_t *item;
 	size_t i;
 
 	if (list->shed)
 		return NULL;
 	json_array_foreach (json_object_get(result, list->names->list), i, item) {
-		if (!charge(list, item))
+		if (!charge(list, item, &text))
 			return NULL;
-		(void)json_array_append_new(list->items, footprint_compact(item));
+		(void)json_array_append_new(
+		    list->items, payload_is_opaque(item) ? payload_new_unchecked(buf_view(&text))
+		                                         : footprint_compact(item));
 	}
-	if (payload_type(cursor) != JSON_STRING || !charge(list, cursor))
+	if (payload_type(cursor) != JSON_STRING || !charge(list, cursor, &text))
 		return NULL;
 	if (json_object_getn(list->cursors, (const char *)key.at, key.len) != NULL) {
 		list->problem = "may be incomplete: the server repeated a cursor";
@@ -168,15 +191,34 @@ json_t *mcp_list_finish(struct mcp_list *list, bool failed, int64_t now_ms)
 	return value;
 }
 
-void mcp_lists_expand(json_t *lists)
+/* Return whether a decoded value, which may be NULL, is written exactly like an opaque one. */
+static bool has_same_text(const json_t *decoded, const json_t *opaque, struct buf *scratch)
 {
-	enum { ITEM_LEVELS = PAYLOAD_DEPTH_MAX - 2 }; /* below the result and its array */
-	json_t *items = json_object_iter_value(json_object_iter(lists));
+	const struct bytes_view text = payload_bytes(opaque);
+
+	if (decoded == NULL || text.len == 0)
+		return false;
+	buf_reset(scratch);
+	payload_write(scratch, decoded);
+	return buf_status(scratch) == ST_OK && scratch->len == text.len &&
+	       memcmp(scratch->base, text.at, text.len) == 0;
+}
+
+void mcp_list_expand(json_t *items, const json_t *known)
+{
+	enum { ITEM_LEVELS = PAYLOAD_DEPTH_MAX - MCP_LIST_PAGE_LEVELS };
+	AUTO_BUF scratch = buf_with_limit(SIZE_MAX);
 	json_t *item;
 	size_t i;
 
-	json_array_foreach (items, i, item)
-		(void)json_array_set_new(items, i, payload_expand(item, ITEM_LEVELS));
+	json_array_foreach (items, i, item) {
+		json_t *candidate = json_array_get(known, i);
+
+		if (has_same_text(candidate, item, &scratch))
+			(void)json_array_set(items, i, candidate);
+		else
+			(void)json_array_set_new(items, i, payload_expand(item, ITEM_LEVELS));
+	}
 }
 
 size_t mcp_list_kept_bytes(const struct mcp_list *list)

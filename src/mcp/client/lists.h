@@ -21,6 +21,9 @@ enum {
 	MCP_LIST_CHANGE_WAIT_MS = 2000, /* how long an announced change is worth waiting for */
 };
 
+/* The levels of a page that mcp_list_add_page() needs decoded: the result and its array. */
+enum { MCP_LIST_PAGE_LEVELS = 2 };
+
 /* The retrieval state of one list. */
 struct mcp_list {
 	const struct catalog_kind_names *names;
@@ -70,11 +73,13 @@ bool mcp_list_begin(struct mcp_list *list, int64_t now_ms);
 json_t *mcp_list_add_page(struct mcp_list *list, const json_t *result);
 
 /* End the fetch. Returns the new object {KEY: ITEMS}, where ITEMS is null if failed is set.
- * The items are opaque until mcp_lists_expand(). */
+ * The items are opaque until mcp_list_expand(). */
 json_t *mcp_list_finish(struct mcp_list *list, bool failed, int64_t now_ms);
 
-/* Decode the items in a result of mcp_list_finish(), in place. */
-void mcp_lists_expand(json_t *lists);
+/* Decode the items of a result of mcp_list_finish() in place. One that has the same text as the
+ * item at its position in the borrowed array `known` is replaced by a reference to that. Both
+ * arguments may be NULL. */
+void mcp_list_expand(json_t *items, const json_t *known);
 
 /* Return the heap bytes of the fetch in progress, or 0 if there is none. */
 size_t mcp_list_kept_bytes(const struct mcp_list *list);

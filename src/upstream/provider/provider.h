@@ -64,6 +64,9 @@ struct provider {
 	/* Return how long a call of the entry may run without progress, in milliseconds. The
 	 * provider enforces that itself. NULL means PROVIDER_TIMEOUT_DEFAULT_MS. */
 	int64_t (*timeout_ms)(const struct catalog_entry *entry);
+	/* Called when call_is_congested() may have become false. It must not finish the call. May
+	 * be NULL. */
+	void (*resume)(struct provider *p, struct call *c);
 };
 
 /* Callback that receives the client's responses to call_request_input(), keyed by the names of the
@@ -100,6 +103,7 @@ struct call_ops {
 	void (*promote_to_task)(struct call *c, json_t *message);
 	bool (*reroute)(struct call *c, enum reroute_cause cause); /* may be NULL */
 	enum client_presence (*presence)(struct call *c);          /* NULL means CLIENT_CONNECTED */
+	bool (*is_congested)(struct call *c);                      /* NULL means never */
 };
 
 /* Identifies the client that a call belongs to. State that an upstream keeps for one key is never
@@ -202,6 +206,13 @@ static inline void call_request_input(struct call *c, json_t *requests, call_inp
 static inline enum client_presence call_presence(struct call *c)
 {
 	return c->ops->presence == NULL ? CLIENT_CONNECTED : c->ops->presence(c);
+}
+
+/* Return whether the call's notifications cannot be passed on at present. They are buffered only up
+ * to a limit, so the provider should pause their source, and ask again periodically. */
+static inline bool call_is_congested(struct call *c)
+{
+	return c->ops->is_congested != NULL && c->ops->is_congested(c);
 }
 
 /* Give back a call that is read-only or has provably not run, so that it is routed again. For

@@ -25,7 +25,10 @@ state = {"capabilities": None, "tool_lists": 0}
 
 
 def call_tool(name, arguments):
-    """The arguments select side effects: "enable", "disable", "extend", "publish", "links", "meta" and "notify"."""
+    """The arguments select side effects: "enable", "disable", "extend", "publish", "links", "meta", "logs" and "notify".
+
+    "result" is the JSON text of a result to return instead of the usual one.
+    """
     meta = {"_meta": arguments["meta"]} if "meta" in arguments else {}
     if "enable" in arguments:
         SPEC["tools"].append(
@@ -41,8 +44,12 @@ def call_tool(name, arguments):
     if "publish" in arguments:
         SPEC["resources"].append({"name": "private", "uri": arguments["publish"]})
         send(method="notifications/resources/list_changed")
+    for number in range(arguments.get("logs", 0)):
+        send(method="notifications/message", params={"level": "error", "data": f"{number:1000}"})
     for notification in arguments.get("notify", []):
         send(**notification)
+    if "result" in arguments:
+        return json.loads(arguments["result"])
     text = json.dumps(
         {"label": SPEC["label"], "tool": name, "pid": os.getpid(), "node": os.getppid(), **state}
     )

@@ -635,16 +635,107 @@ TEST(unsolicited_responses_are_throttled_until_the_next_tick)
 	for (int tick = 0; tick < 3; tick++) {
 		size_t charged;
 
-		while (r->output_bytes <= r->output_budget)
+		while (r->throttle.bytes <= r->throttle.budget)
 			assert_int_not_equal(uv_run(&w.loop, UV_RUN_ONCE), 0);
-		charged = r->output_bytes;
+		charged = r->throttle.bytes;
 		for (int i = 0; i < 1000; i++)
 			(void)uv_run(&w.loop, UV_RUN_NOWAIT);
-		assert_int_equal(r->output_bytes, charged);
-		assert_int_equal(r->output_budget, UPSTREAM_OUTPUT_BUDGET_MAX >> tick);
+		assert_int_equal(r->throttle.bytes, charged);
+		assert_int_equal(r->throttle.budget, THROTTLE_BUDGET_MAX >> tick);
 		upstream_set_tick(w.config.upstreams);
 	}
 	teardown(&w);
+}
+
+static unsigned logs_received;
+static bool call_has_congestion;
+
+static void count_log(struct call *c, json_t *params)
+{
+	(void)c;
+	json_decref(params);
+	logs_received++;
+}
+
+static bool report_congestion(struct call *c)
+{
+	(void)c;
+	return call_has_congestion;
+}
+
+/* Start a call whose result follows `count` log messages, and return its instance. */
+static const struct instance *start_burst(struct fixture *w, unsigned count, bool is_congested)
+{
+	static const struct call_ops ops = {
+	    .complete = on_end, .log = count_log, .is_congested = report_congestion};
+	static const char log[] = "{\"jsonrpc\":\"2.0\",\"method\":\"notifications/message\","
+	                          "\"params\":{\"level\":\"info\",\"data\":1}}";
+	char script[2048];
+
+	(void)snprintf(script, sizeof script,
+	               "echo() { case $1 in *content*) yes '%s' | head -n %u ;; esac; "
+	               "printf '%%s\\n' \"$1\"; }\n%s",
+	               log, count, pid_server_script);
+	setup_with_script(w, script);
+	logs_received = 0;
+	call_has_congestion = is_congested;
+	start_call(w, 1, 0);
+	w->call.ops = &ops;
+	return ((const struct upstream_call *)w->call.provider_data)->instance;
+}
+
+static void run_until_paused(struct fixture *w, const struct instance *inst)
+{
+	unsigned received;
+
+	while (!inst->throttle.is_paused)
+		assert_int_not_equal(uv_run(&w->loop, UV_RUN_ONCE), 0);
+	received = logs_received;
+	for (int i = 0; i < 1000; i++)
+		(void)uv_run(&w->loop, UV_RUN_NOWAIT);
+	assert_int_equal(logs_received, received);
+	assert_string_equal(w->result, "");
+}
+
+static void finish_burst(struct fixture *w, unsigned count)
+{
+	while (w->result[0] == '\0')
+		assert_int_not_equal(uv_run(&w->loop, UV_RUN_ONCE), 0);
+	assert_int_equal(logs_received, count);
+	teardown(w);
+}
+
+TEST(a_burst_before_a_result_waits_for_no_tick)
+{
+	struct fixture w;
+
+	(void)start_burst(&w, 20000, false);
+	finish_burst(&w, 20000);
+}
+
+TEST(a_flood_before_a_result_waits_for_the_credit_to_return)
+{
+	struct fixture w;
+
+	run_until_paused(&w, start_burst(&w, 55000, false));
+	assert_in_range(logs_received, 40000, 50000);
+	w.now_ms += 1000;
+	upstream_set_tick(w.config.upstreams);
+	finish_burst(&w, 55000);
+}
+
+TEST(a_congested_call_pauses_its_upstream_until_it_is_resumed)
+{
+	struct fixture w;
+	const struct instance *inst = start_burst(&w, 5000, true);
+	struct provider *provider = w.call.entry->provider;
+
+	run_until_paused(&w, inst);
+	upstream_set_tick(w.config.upstreams);
+	assert_true(inst->throttle.is_paused);
+	call_has_congestion = false;
+	provider->resume(provider, &w.call);
+	finish_burst(&w, 5000);
 }
 
 TEST(patterns_include_and_exclude_names)

@@ -797,3 +797,28 @@ TEST(sessionless_server_reports_changes_on_a_subscription)
 	assert_non_null(strstr(drain_trace(&s), "subscriptions/listen"));
 	fixture_close(&s);
 }
+
+TEST(unchanged_items_are_shared_instead_of_decoded)
+{
+	json_auto_t *capabilities = json_pack("{s:{}}", "tools");
+	json_auto_t *known =
+	    json_pack("[{s:s, s:[i]}, {s:s, s:i}]", "name", "a b", "x", 1, "name", "c", "x", 1);
+	json_auto_t *changed = json_pack("[{s:s, s:i}, {s:s}]", "name", "c", "x", 2, "name", "d");
+	json_auto_t *result =
+	    payload_new(text_view("{\"tools\": [{\"name\": \"a b\", \"x\": [ 1 ]}, "
+	                          "{\"name\":\"c\",\"x\":2}, {\"name\":\"d\"}]}"));
+	json_auto_t *page = payload_expand(result, MCP_LIST_PAGE_LEVELS);
+	struct mcp_list lists[CATALOG_KINDS];
+	json_auto_t *fetched = NULL;
+	json_t *items;
+
+	json_decref(mcp_lists_init(lists, MCP_GENERATION_SESSION, capabilities));
+	assert_true(mcp_list_begin(&lists[CATALOG_TOOL], 0));
+	assert_null(mcp_list_add_page(&lists[CATALOG_TOOL], page));
+	fetched = mcp_list_finish(&lists[CATALOG_TOOL], false, 0);
+	items = json_object_get(fetched, "tools");
+	mcp_list_expand(items, known);
+	assert_ptr_equal(json_array_get(items, 0), json_array_get(known, 0));
+	assert_int_equal(json_array_remove(items, 0), 0);
+	assert_true(json_equal(items, changed));
+}
