@@ -63,11 +63,11 @@ static void check_usable_entries(struct upstream_file *file, const struct http_g
 
 		file->warnings = &found;
 		grants_check_replaceable(config, writers);
-		if (guard != NULL && config->allows_login)
-			upstream_check_login(config, guard);
 		file->warnings = warnings;
 		upstream_config_add_for_entry(warnings, file->json, config->name, NULL, &found);
 	}
+	if (guard != NULL)
+		upstream_check_logins(file, guard);
 }
 
 static void check_package_version(const struct upstream_set *set,

@@ -3,10 +3,11 @@
 #define UPSTREAM_LOGIN_CHECK_H
 
 struct http_guard;
-struct upstream_config;
+struct upstream_file;
 
-/* If the HTTP upstream asks for a login, discover its authorization server as a node would, and log
- * a warning if that fails. guard applies to the URLs in its metadata. Blocks on the network. */
-void upstream_check_login(const struct upstream_config *config, const struct http_guard *guard);
+/* For each HTTP upstream of the file that asks for a login, discover its authorization server as a
+ * node would. The upstreams are asked concurrently, and failures are added to the file's warnings
+ * in its order. guard applies to the URLs in their metadata. Blocks on the network. */
+void upstream_check_logins(struct upstream_file *file, const struct http_guard *guard);
 
 #endif

@@ -1,8 +1,10 @@
 """`erlmcp validate` reports settings that do not mean what they seem to."""
 
+import http.server
 import json
 import pathlib
 import re
+import threading
 
 import pytest
 
@@ -241,6 +243,29 @@ def test_authorization_servers():
         configure(url="http://127.0.0.1:1/hush")
         check_reported(lab, "cannot check", "--online")
         assert not notes.counts and not server.counts, "no client is registered"
+
+
+def test_upstreams_are_asked_concurrently():
+    """--online asks several upstreams at once, and reports each of many in the file's order"""
+    together = threading.Barrier(8)
+    names = [f"server{number:02}" for number in range(5 * together.parties)]
+
+    class Unavailable(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            together.wait(60)
+            self.send_error(503)
+
+    class Server(http.server.ThreadingHTTPServer):
+        request_queue_size = len(names)
+
+    with Server(("127.0.0.1", 0), Unavailable) as server, SignInCluster(provider=False) as lab:
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}/mcp"
+        rewrite(lab, **{name: {"url": url} for name in names})
+        report = lab.nodes[0].run("erlmcp", "validate", "--online").stdout
+        server.shutdown()
+    assert re.findall(r"(server\d+): cannot check.* is unavailable", report) == names
 
 
 # A comment lists the errors on its line. No variable that starts with UNSET has a value.

@@ -100,28 +100,16 @@ enum status http_fetch_start(struct http_fetch *fetch, struct http_pool *pool,
 	return ST_NOMEM;
 }
 
-static void ignore_completion(struct http_fetch *fetch)
+void http_fetch_run_loop(bool (*advance)(struct uv_loop_s *loop, void *arg), void *arg)
 {
-	(void)fetch;
-}
-
-void http_fetch_blocking(struct http_fetch *fetch, const struct http_client_request *request,
-                         size_t body_max)
-{
-	struct http_pool *pool = NULL;
 	uv_loop_t loop;
 
-	http_fetch_close(fetch);
-	*fetch = (struct http_fetch){.failure = "out of memory or descriptors"};
-	if (uv_loop_init(&loop) != 0)
+	if (uv_loop_init(&loop) != 0) {
+		(void)advance(NULL, arg);
 		return;
-	if (http_pool_open(&loop, &pool) == ST_OK &&
-	    http_fetch_start(fetch, pool, request, body_max, ignore_completion) == ST_OK) {
-		while (!fetch->complete && uv_run(&loop, UV_RUN_ONCE) != 0)
-			continue;
 	}
-	detach(fetch);
-	http_pool_close(pool);
+	while (advance(&loop, arg))
+		(void)uv_run(&loop, UV_RUN_ONCE);
 	(void)uv_run(&loop, UV_RUN_DEFAULT);
 	(void)uv_loop_close(&loop);
 }

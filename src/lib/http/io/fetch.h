@@ -38,10 +38,10 @@ CHECKED enum status http_fetch_start(struct http_fetch *fetch, struct http_pool 
                                      const struct http_client_request *request, size_t body_max,
                                      void (*on_done)(struct http_fetch *fetch));
 
-/* Like http_fetch_start(), for a program without an event loop: return once fetch has the outcome.
- */
-void http_fetch_blocking(struct http_fetch *fetch, const struct http_client_request *request,
-                         size_t body_max);
+/* Run a private event loop, for a program that has none. advance is called at first and after each
+ * iteration, until it has closed its pools and returns false. If the loop cannot be created, it is
+ * called once, with NULL. */
+void http_fetch_run_loop(bool (*advance)(struct uv_loop_s *loop, void *arg), void *arg);
 
 /* Cancel the request if it is still running, and free the body. Call it before the pool is closed.
  * Does nothing if the fetch is zeroed or already closed. */

@@ -329,6 +329,24 @@ TEST(at_most_once_request_on_shared_connection_is_not_retried)
 	}
 }
 
+static void stop_loop(struct http_fetch *fetch)
+{
+	(void)fetch;
+	uv_stop(uv_default_loop());
+}
+
+static void fetch_and_wait(struct http_fetch *fetch, const struct http_client_request *request)
+{
+	struct http_pool *pool;
+
+	assert_int_equal(http_pool_open(uv_default_loop(), &pool), ST_OK);
+	assert_int_equal(http_fetch_start(fetch, pool, request, 1, stop_loop), ST_OK);
+	(void)uv_run(uv_default_loop(), UV_RUN_DEFAULT);
+	http_pool_close(pool);
+	(void)uv_run(uv_default_loop(), UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(uv_default_loop()), 0);
+}
+
 TEST(fetch_keeps_every_challenge_or_names_the_limit)
 {
 	for (int len = 4000; len <= 9000; len += 5000) {
@@ -345,7 +363,7 @@ TEST(fetch_keeps_every_challenge_or_names_the_limit)
 		responses[0] = buf_text(&response);
 		start_server(&server, responses);
 		request.url = server.url;
-		http_fetch_blocking(&fetch, &request, 1);
+		fetch_and_wait(&fetch, &request);
 		assert_int_equal(fetch.retry_after_ms, 7000);
 		assert_int_equal(strlen(fetch.challenge),
 		                 len == 4000 ? strlen("Basic, Bearer scope=") + 4000 : 0);
