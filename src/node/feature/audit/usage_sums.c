@@ -47,8 +47,10 @@ static int compare_names(const void *a, const void *b)
 	const struct usage_sum *y = b;
 	int order = 0;
 
-	for (size_t key = 0; order == 0 && key < USAGE_KEYS; key++)
-		order = strcmp(x->names[key], y->names[key]);
+	for (size_t key = 0; order == 0 && key < USAGE_KEYS; key++) {
+		if (x->names[key] != y->names[key])
+			order = strcmp(x->names[key], y->names[key]);
+	}
 	return order;
 }
 
@@ -82,7 +84,7 @@ static void merge_rows(struct usage_sums *sums)
 		if (row.last_use_ms > sum->last_use_ms)
 			sum->last_use_ms = row.last_use_ms;
 	}
-	sums->n = (size_t)(sum - sums->rows) + 1;
+	sums->n = sums->n_merged = (size_t)(sum - sums->rows) + 1;
 }
 
 bool usage_sums_add(struct usage_sums *sums, const json_t *rows)
@@ -101,7 +103,9 @@ bool usage_sums_add(struct usage_sums *sums, const json_t *rows)
 	for (size_t i = 0; i < n; i++)
 		grown[sums->n + i] = decode_row(sums, json_array_get(rows, i));
 	sums->n += n;
-	merge_rows(sums);
+	/* Merging after every page would take quadratic time. */
+	if (sums->n >= 2 * sums->n_merged || sums->n > ROWS_MAX)
+		merge_rows(sums);
 	return true;
 }
 
@@ -109,6 +113,7 @@ void usage_sums_finish(struct usage_sums *sums)
 {
 	if (sums->n == 0)
 		return;
+	merge_rows(sums);
 	for (size_t i = 0; i < sums->n; i++) {
 		struct usage_sum *row = &sums->rows[i];
 
@@ -116,7 +121,8 @@ void usage_sums_finish(struct usage_sums *sums)
 		if (!sums->by[USAGE_USER])
 			row->names[USAGE_USER] = "";
 	}
-	merge_rows(sums);
+	if (!sums->by[USAGE_USER])
+		merge_rows(sums);
 	qsort(sums->rows, sums->n, sizeof *sums->rows, compare_calls);
 }
 

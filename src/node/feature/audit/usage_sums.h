@@ -24,8 +24,9 @@ struct usage_sum {
 struct usage_sums {
 	bool by[USAGE_KEYS];
 	struct usage_sum *rows; /* owned */
-	size_t n;
-	json_t *names; /* private: its keys are the strings of the rows */
+	size_t n;               /* until usage_sums_finish(), a group may have several rows */
+	size_t n_merged;        /* private: n when that was last not so */
+	json_t *names;          /* private: its keys are the strings of the rows */
 };
 
 /* Add an array of a node's rows. Returns false, and adds none, if there are too many groups. */

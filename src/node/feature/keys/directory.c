@@ -47,6 +47,61 @@ enum status directory_open(struct directory *directory, const struct store *stor
 	return copy_table(store, &key_uses_table, &directory->key_uses) ? ST_OK : ST_NOMEM;
 }
 
+struct address_filter {
+	const char *address;
+	struct buf *rows;
+};
+
+static bool mentions_address(struct bytes_view text, const char *address)
+{
+	const size_t offset = (size_t)(strchr(address, '@') - address);
+	const size_t len = strlen(address);
+
+	for (size_t start = 0; start + len <= text.len; start++) {
+		const uint8_t *sign =
+		    memchr(text.at + start + offset, '@', text.len - len - start + 1);
+
+		if (sign == NULL)
+			break;
+		start = (size_t)(sign - text.at) - offset;
+		if (strncasecmp((const char *)text.at + start, address, len) == 0)
+			return true;
+	}
+	return false;
+}
+
+static void copy_row_with_address(void *arg, const struct table_row *row)
+{
+	const struct address_filter *filter = arg;
+
+	if (mentions_address(row->key, filter->address) ||
+	    mentions_address(row->value, filter->address))
+		table_row_encode(filter->rows, row);
+}
+
+/* A search finds a name only if JSON spells it without escapes. From USER_GRANTS on, rows have only
+ * its digest. */
+enum status directory_open_for(struct directory *directory, const struct store *store,
+                               const char *user)
+{
+	if (!user_name_is_address(user) || strpbrk(user, "\"\\") != NULL)
+		return directory_open(directory, store);
+	*directory = (struct directory){0};
+	for (enum user_table_id id = 0; id < USER_TABLES; id++) {
+		struct buf *rows = &directory->rows[id];
+
+		buf_init(rows, SIZE_MAX);
+		if (id < USER_GRANTS)
+			table_foreach(store, user_tables[id].table, INT64_MIN,
+			              copy_row_with_address, &(struct address_filter){user, rows});
+		else
+			table_foreach(store, user_tables[id].table, INT64_MIN, copy_row, rows);
+		if (buf_status(rows) != ST_OK)
+			return ST_NOMEM;
+	}
+	return ST_OK;
+}
+
 enum status directory_open_keys(struct directory *directory, const struct store *store)
 {
 	*directory = (struct directory){0};

@@ -42,6 +42,10 @@ struct directory {
 /* Copy the tables. Returns ST_OK or ST_NOMEM; close the copy in both cases. Replica's loop only. */
 CHECKED enum status directory_open(struct directory *directory, const struct store *store);
 
+/* Like directory_open(), but copy only what directory_find_spelling() needs for this user. */
+CHECKED enum status directory_open_for(struct directory *directory, const struct store *store,
+                                       const char *user);
+
 /* Like directory_open(), but copy only what directory_find_expiring_keys() needs. */
 CHECKED enum status directory_open_keys(struct directory *directory, const struct store *store);
 

@@ -305,8 +305,10 @@ static void api_auth_create_key(struct api_host *host, struct api_call *call)
 		return;
 	state = call->handler_data;
 	if (user_name_is_address(state->user)) {
-		state->query = (struct directory_query){
-		    .call = call, .search = find_spelling, .done = on_spelling_found};
+		state->query = (struct directory_query){.call = call,
+		                                        .only_user = state->user,
+		                                        .search = find_spelling,
+		                                        .done = on_spelling_found};
 		directory_query_start(&state->query);
 	} else {
 		(void)snprintf(state->spelling, sizeof state->spelling, "%s", state->user);

@@ -59,7 +59,10 @@ static void copy_directory(struct state_query *read, const struct store *store)
 	struct directory_query *query = CONTAINER_OF(read, struct directory_query, read);
 
 	query->now_ms = query->call->host->ops->wall_ms(query->call->host->arg);
-	query->copied = directory_open(&query->directory, store);
+	if (query->only_user != NULL)
+		query->copied = directory_open_for(&query->directory, store, query->only_user);
+	else
+		query->copied = directory_open(&query->directory, store);
 }
 
 static void on_copied(struct state_query *read, enum status st)

@@ -10,6 +10,7 @@
 /* A search for an API call. Zero it, set the public fields, and keep it until done() is called. */
 struct directory_query {
 	struct api_call *call;
+	const char *only_user; /* if not NULL, the copy is that of directory_open_for(); borrowed */
 	/* Runs on a worker thread, which has the call's arena and handler data to itself. */
 	void (*search)(struct api_call *call, const struct directory *directory);
 	/* Called exactly once, on the replica's loop. search() has returned if st is ST_OK. */
