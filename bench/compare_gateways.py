@@ -1,18 +1,17 @@
 """Measure the overhead of erlmcp and other MCP gateways in front of the same upstream.
 
 The "typical" suite calls a tool that takes 150 ms from 200 sessions at a fixed rate. The "instant"
-suite calls a tool that responds at once, as fast as possible. Writes gateways.json, gateways.md
-and gateways.svg. See doc/internals/gateway-performance.md for the method.
+suite calls a tool that responds at once, as fast as possible. The "operations" suite times each
+kind of request, and takes about ten minutes. Writes gateways.json, gateways.md and gateways.svg.
+See doc/internals/gateway-performance.md for the method.
 """
 
 import argparse
 import contextlib
-import glob
 import itertools
 import json
 import os
 import secrets
-import shlex
 import subprocess
 import sys
 import tempfile
@@ -23,13 +22,14 @@ sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 
 import fabric
 import gateway_report
+import operations
+import peers
 import team
 from conditions import initial_load, machine
 from gateway_report import HEAVY_MUTATING, PATHS, ROUTES, SUITES
 from lab import build_directory, wait_until
 from systems import Erlmcp, Servers, load
 
-NODE_MODULES = os.path.join(TOP, "bench", "mcp", "node_modules")
 MCP_PORT = 8080
 UPSTREAM_PORT = 8000
 NODES = 3
@@ -40,15 +40,6 @@ TYPICAL_S = {"read": 10, "write": 30}
 HEAVY_S = 200  # spans two snapshots of the full state, which follow up to 1 GiB of log
 WARM_UP_SHARE = 0.2
 JIT_WARM_UP_S = 6
-HAPROXY_CONFIG = """defaults
-    mode http
-    timeout connect 5s
-    timeout client 60s
-    timeout server 60s
-listen mcp
-    bind {address}:{port}
-    server upstream {upstream}
-"""
 
 
 def log(text):
@@ -75,59 +66,15 @@ class Proxy(Servers):
             host = 1 if name == "direct" else 0
             self.spawn(host, *http_upstream_command(program, self.fabric.address(host)))
         if name == "haproxy":
-            self.start_haproxy(address)
-        elif name == "supergateway":
-            self.start_node(
-                "dist/index.js",
-                "--stdio",
-                shlex.join(["exec", program, "--mcp-upstream"]),
-                "--stateful",
-                "--outputTransport",
-                "streamableHttp",
-                "--port",
-                str(MCP_PORT),
-                "--logLevel",
-                "none",
-            )
-        elif name == "mcp-proxy":
-            self.start_node(
-                "dist/bin/mcp-proxy.mjs",
-                "--host",
-                address,
-                "--port",
-                str(MCP_PORT),
-                "--server",
-                "stream",
-                "--",
-                program,
-                "--mcp-upstream",
-            )
-
-    def start_haproxy(self, address):
-        path = os.path.join(self.directory, "haproxy.cfg")
-        with open(path, "w", encoding="ascii") as file:
-            file.write(
-                HAPROXY_CONFIG.format(
-                    address=address,
-                    port=MCP_PORT,
-                    upstream=f"{self.fabric.address(0)}:{UPSTREAM_PORT}",
-                )
-            )
-        self.gateway = self.spawn(1, "haproxy", "-db", "-f", path)
-
-    def start_node(self, script, *arguments):
-        node = glob.glob(os.path.join(NODE_MODULES, "node-linux-*", "bin", "node"))
-        if not node:
-            sys.exit(f"bench: {self.name} is not installed: run tools/deps/node.sh bench/mcp")
-        self.gateway = self.spawn(
-            1, node[0], os.path.join(NODE_MODULES, self.name, script), *arguments
-        )
+            upstream = f"{self.fabric.address(0)}:{UPSTREAM_PORT}"
+            command = peers.haproxy_command(self.directory, address, MCP_PORT, upstream)
+            self.gateway = self.spawn(1, *command)
+        elif name != "direct":
+            command = peers.gateway_command(name, address, MCP_PORT, [program, "--mcp-upstream"])
+            self.gateway = self.spawn(1, *command)
 
     def version(self):
-        if self.name == "haproxy":
-            return fabric.run("haproxy", "-v").split()[2].split("-")[0]
-        with open(os.path.join(NODE_MODULES, self.name, "package.json"), encoding="utf-8") as file:
-            return json.load(file)["version"]
+        return peers.version(self.name)
 
     def pids(self):
         return [self.gateway.pid] if self.gateway else []
@@ -346,7 +293,12 @@ def measure_round(options, result, reverse):
         return cell.transport, ROUTES[0] if cell.path in ROUTES else cell.path
 
     selected = sorted(
-        (cell for suite in options.suites for cell in SUITES[suite] if cell.path in options.paths),
+        (
+            cell
+            for suite in options.suites
+            for cell in SUITES.get(suite, ())
+            if cell.path in options.paths
+        ),
         key=system_of,
         reverse=reverse,
     )
@@ -381,6 +333,7 @@ def parse_options():
     )
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, help="duration of every cell")
+    parser.add_argument("--only", default="", metavar="WORDS", help="of the operations' titles")
     parser.add_argument(
         "--baseline",
         metavar="ERLMCP",
@@ -394,7 +347,7 @@ def parse_options():
     parser.add_argument(
         "--report", metavar="JSON", help="format the results of an earlier run instead of measuring"
     )
-    for name, choices in (("suites", SUITES), ("paths", PATHS)):
+    for name, choices in (("suites", [*SUITES, "operations"]), ("paths", PATHS)):
         parser.add_argument(
             "--" + name, type=subset_of(choices), default=list(choices), metavar=",".join(choices)
         )
@@ -427,11 +380,14 @@ def measure(options, json_path):
         "load_average": initial_load(options.publish),
         "versions": {},
         "cells": [],
+        "operations": [],
         "rounds": options.rounds,
     }
     try:
         for number in range(options.rounds):
             measure_round(options, result, reverse=number % 2 == 1)
+        if "operations" in options.suites:
+            operations.measure(options.build, result, options.seconds, options.only)
     finally:  # An interrupted run can still be formatted with --report.
         with open(json_path, "w", encoding="utf-8") as file:
             json.dump(result, file, indent=1)

@@ -10,6 +10,7 @@ import sys
 
 import conditions
 import plot
+from operation_report import Ratios
 
 Path = collections.namedtuple("Path", "title transports color")
 BOTH = ("stdio", "http")
@@ -109,6 +110,7 @@ class Report:
 
     def __init__(self, result):
         self.result = result
+        self.ratios = Ratios(result.get("operations", []))
         self.rounds = collections.defaultdict(list)
         for values in result["cells"]:
             self.rounds[Cell(*(values[field] for field in Cell._fields))].append(values)
@@ -226,6 +228,8 @@ class Report:
             if self.measured("typical")
             else self.setup_lines()
         )
+        if self.ratios.values:
+            lines += ["## Single operations", "", *self.ratios.lines()]
         if self.measured("instant"):
             lines += [
                 "## Instant calls",
@@ -307,10 +311,15 @@ class Report:
         for suite in filter(self.measured, SUITES):
             if any(cell.path != "baseline" and cell not in self.rounds for cell in SUITES[suite]):
                 conditions.refuse(f"the {suite} suite is incomplete", "Run it without --paths")
+        if self.ratios.values and not self.ratios.is_complete():
+            conditions.refuse("the operations suite is incomplete", "Run it without --only")
         conditions.require_idle(self.result["load_average"])
         self.require_steady_controls()
         if self.measured("typical"):
             replace_block(page + ".md", "typical", "\n".join(self.typical_lines()))
+        if self.ratios.values:
+            lines = [*self.setup_lines(), *self.ratios.lines()]
+            replace_block(page + ".md", "operations", "\n".join(lines))
         if self.measured("instant"):
             with open(page + ".svg", "w", encoding="utf-8") as file:
                 file.write(self.svg())

@@ -18,6 +18,7 @@ import deployment_company_report
 import deployment_report
 import gateway_report
 import measure_deployment
+import operation_report
 from deployment_clients import OLD_VERSION, Load, Session, Stream
 from deployment_upstream import LIST_CHANGED
 from lab import TOP
@@ -228,7 +229,7 @@ ALONE = {"nodes": 1.0, "clients": 0.2, "idle": 0.75}
 CROWDED = {"nodes": 1.0, "clients": 0.2, "idle": 0.1}
 BLOCKS = "".join(
     f"before\n<!-- {name}:begin -->\nold\n<!-- {name}:end -->\n"
-    for name in ("deployment", "figures", "company", "typical")
+    for name in ("deployment", "figures", "company", "typical", "operations")
 )
 
 
@@ -458,6 +459,27 @@ def test_gateways_are_published(pages):
     """the comparison of gateways publishes a run whose controls were steady"""
     gateway_report.Report(gateways_result()).publish(pages[1].parent)
     assert "initial load average of 0.2" in block(pages[0], "typical")
+
+
+def test_operations_are_published(pages):
+    """each ratio is to the better peer, a missed target is bold, and a partial run is refused"""
+    costs = dict.fromkeys(operation_report.ERLMCP_PATHS, 1) | {
+        "stdio, other node": 3,
+        "supergateway": 8,
+        "mcp-proxy": 4,
+        "HAProxy": 0.4,
+    }
+    samples = [
+        {"operation": operation.title, "path": path, "value": cost + (2 if operation.beyond else 0)}
+        for operation in operation_report.OPERATIONS
+        for path, cost in costs.items()
+    ]
+    publish_gateways({**gateways_result(), "operations": samples}, pages[0])
+    table = block(pages[0], "operations")
+    assert "| Text, 1 MB | 4.00 | 0.5 | 0.25 | **0.75** | 0.25 | 0.25 | 0.10 |" in table
+    assert "| What storing 240 kB adds | 2.00 | 0.8 | **1.00** |" in table
+    with pytest.raises(SystemExit, match="the operations suite is incomplete"):
+        publish_gateways({**gateways_result(), "operations": samples[1:]}, pages[0])
 
 
 def publish_gateways(result, page):
