@@ -7,6 +7,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/apps.h"
+#include "mcp/capabilities.h"
 #include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/list_hash.h"
@@ -214,6 +215,7 @@ static enum status parse_tool(struct catalog_entry *entry, char *reason)
 		    reason, "execution.taskSupport must be forbidden, optional or required", "");
 	entry->read_only = catalog_has_read_only_hint(entry->definition);
 	entry->has_app = apps_tool_has_app(entry->definition);
+	entry->is_app_only = capabilities_tool_is_app_only(entry->definition);
 	entry->task_required = support != NULL && strcmp(support, "required") == 0;
 	entry->task_supported =
 	    entry->task_required || (support != NULL && strcmp(support, "optional") == 0);

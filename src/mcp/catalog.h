@@ -74,6 +74,7 @@ struct catalog_entry {
 	json_t *required_capabilities; /* what the client must declare; owned, may be NULL */
 	bool read_only;                /* has no side effects, so it is safe to retry */
 	bool has_app;                  /* a tool for which apps_tool_has_app() is true */
+	bool is_app_only;              /* likewise, capabilities_tool_is_app_only() */
 	bool task_supported;           /* may run as an MCP task that the client polls */
 	bool task_required;            /* must run as an MCP task */
 	bool task_deferred;            /* becomes a task only when the provider promotes it */

@@ -3,12 +3,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/text.h"
 #include "mcp/apps.h"
-#include "mcp/capabilities.h"
 #include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/payload.h"
@@ -135,6 +135,24 @@ static const struct catalog_entry *source_match(struct catalog_view *view,
 	return entry != NULL && source_allows(s, uri) ? entry : NULL;
 }
 
+/* Return the position of the first entry whose first len bytes do not sort before those of name. */
+static size_t skip_smaller_names(const struct catalog *catalog, enum catalog_kind kind,
+                                 const char *name, size_t len)
+{
+	size_t low = 0;
+
+	for (size_t high = catalog_count(catalog, kind); low < high;) {
+		const size_t middle = low + (high - low) / 2;
+
+		if (strncmp(catalog_at(catalog, kind, middle)->name, name, len) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+/* The shared entries are sorted, so only one of them needs a look. A client's own ones follow. */
 static bool source_uses_scheme(struct catalog_view *view, const struct catalog_source *s,
                                const char *uri)
 {
@@ -143,13 +161,14 @@ static bool source_uses_scheme(struct catalog_view *view, const struct catalog_s
 	if (s->has_skills && text_starts_with(uri, "skill:"))
 		return true;
 	for (enum catalog_kind kind = CATALOG_RESOURCE; kind <= CATALOG_TEMPLATE; kind++) {
+		size_t position = skip_smaller_names(s->catalog, kind, uri, len);
 		const struct catalog_entry *entry;
-		size_t position = 0;
 
 		while (view->budget > len && (entry = source_next(s, kind, &position)) != NULL) {
 			if (strncmp(entry->name, uri, len) == 0)
 				return true;
 			view->budget -= len;
+			position = MAX(position, catalog_count(s->catalog, kind));
 		}
 	}
 	view->budget = view->budget > len ? view->budget : 0;
@@ -171,8 +190,7 @@ static bool is_only_for_apps(enum catalog_kind kind, const char *name,
 {
 	if (kind == CATALOG_RESOURCE || kind == CATALOG_TEMPLATE)
 		return apps_is_page(name);
-	return kind == CATALOG_TOOL && entry != NULL &&
-	       capabilities_tool_is_app_only(entry->definition);
+	return kind == CATALOG_TOOL && entry != NULL && entry->is_app_only;
 }
 
 static bool source_has_app(struct catalog_view *view, const struct catalog_source *s)
@@ -499,7 +517,8 @@ static void place_item(struct catalog_view *view, struct catalog_item *item, str
 		return;
 	}
 	buf_reset(scratch);
-	buf_printf(scratch, "%s%s", s->prefix, item->entry->name);
+	buf_bytes(scratch, s->prefix, strlen(s->prefix));
+	buf_bytes(scratch, item->entry->name, strlen(item->entry->name));
 	item->prefix = s->prefix;
 	if (buf_text(scratch) == NULL)
 		return;
@@ -606,6 +625,8 @@ static int compare_items(const void *left, const void *right)
 	const struct catalog_item *a = left;
 	const struct catalog_item *b = right;
 
+	if (a->prefix == b->prefix)
+		return strcmp(a->name, b->name);
 	return compare_joined(a->prefix, a->name, b->prefix, b->name);
 }
 

@@ -59,7 +59,7 @@ static bool is_listed(const void *arg, const struct catalog_source *source,
 
 	/* The catalog was listed for a host of MCP Apps. */
 	if ((request->session.capabilities & CLIENT_CAP_APPS) == 0 && entry->kind == CATALOG_TOOL &&
-	    capabilities_tool_is_app_only(entry->definition))
+	    entry->is_app_only)
 		return false;
 	return access_allows_entry(request->gateway, request->caller, source, target.kind,
 	                           target.name);
@@ -89,6 +89,7 @@ void lists_send(struct response *response, enum catalog_kind kind)
 	view.is_listed = is_listed;
 	view.on_listed = label_entry;
 	view.is_listed_arg = response->request;
+	rpc_begin_result(&result, message->id); /* a list can be too large to copy cheaply */
 	st = lacks_capability(&view, kind)
 	         ? ST_NOT_FOUND
 	         : catalog_view_list(&view, kind, cursor, has_session, &result);
@@ -98,8 +99,9 @@ void lists_send(struct response *response, enum catalog_kind kind)
 		buf_printf(&result, ",\"ttlMs\":%d,\"cacheScope\":\"%s\"}", CACHE_TTL_MS,
 		           is_private ? "private" : "public");
 	}
+	buf_u8(&result, '}');
 	if (st == ST_OK)
-		gateway_send_result(response, message->id, &result);
+		gateway_send_response(response, buf_view(&result));
 	else if (st == ST_NOT_FOUND)
 		response_send_error(response, has_session ? 200 : 404, message->id,
 		                    RPC_METHOD_NOT_FOUND, "Method not found");

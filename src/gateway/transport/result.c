@@ -170,13 +170,18 @@ void sessionless_send_input_required(struct response *response, const struct ses
 	                                  "inputRequests", parsed, "requestState", state));
 }
 
+void gateway_send_response(struct response *response, struct bytes_view text)
+{
+	if (response->id != NULL)
+		sessionless_send_response(response, text);
+	else
+		response_send_final(response, NULL, text);
+}
+
 void gateway_send_result(struct response *response, const json_t *id, const struct buf *result)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	rpc_put_result(&text, id, (struct bytes_view){result->base, result->len});
-	if (response->id != NULL)
-		sessionless_send_response(response, (struct bytes_view){text.base, text.len});
-	else
-		response_send_final(response, NULL, (struct bytes_view){text.base, text.len});
+	rpc_put_result(&text, id, buf_view(result));
+	gateway_send_response(response, buf_view(&text));
 }

@@ -14,6 +14,8 @@ struct session_id;
 /* Send the serialized result of request id to the response, adapted to its protocol version, and
  * free the response. */
 void gateway_send_result(struct response *response, const json_t *id, const struct buf *result);
+/* Likewise, for a whole JSON-RPC response. */
+void gateway_send_response(struct response *response, struct bytes_view text);
 
 /* Mark a rarely changing result for a sessionless client as cacheable. scope is "public", or
  * "private" if the result may depend on the user. Returns result. */

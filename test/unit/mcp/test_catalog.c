@@ -225,6 +225,26 @@ TEST(overlapping_templates_are_qualified)
 	catalog_free(two);
 }
 
+TEST(an_unlisted_uri_belongs_to_the_only_source_with_its_scheme)
+{
+	struct catalog *one = catalog_of(CATALOG_RESOURCE, "a://1 a://2 c://1 cc://1 e://1 g://1");
+	struct catalog *two = catalog_of(CATALOG_RESOURCE, "b://1 c+d://1 f://1 g://2");
+	struct catalog_source sources[] = {
+	    {.name = "one", .catalog = one, .serves_unlisted = true},
+	    {.name = "two", .catalog = two, .serves_unlisted = true}};
+	struct catalog_view view = {.sources = sources, .n = 2, .budget = CATALOG_MESSAGE_BUDGET};
+
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "a://9"), "one");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "c://0"), "one");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "c+d://9"), "two");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "f://9"), "two");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "d://9"), "none");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "g://9"), "none");
+	assert_string_equal(owner_of(&view, CATALOG_RESOURCE, "z://9"), "none");
+	catalog_free(one);
+	catalog_free(two);
+}
+
 TEST(pages_need_a_view_of_one_server)
 {
 	char reason[SCHEMA_REASON_MAX];
