@@ -17,7 +17,7 @@ struct upstream_set;
 /* Check a borrowed document as a node would if it were in the file at path, and read the secret
  * files that it names. Adds what the node would reject to errors, with the codes of
  * upstream_config_parse(), and what it would accept to warnings. Unless guard is NULL, it also
- * contacts the upstreams, as upstream_check_login() does. */
+ * contacts the upstreams, as upstream_check_logins() does. */
 void upstream_check_document(const char *path, json_t *document,
                              const struct upstream_set_options *options,
                              const struct http_guard *guard, struct error_list *errors,
