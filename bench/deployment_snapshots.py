@@ -20,7 +20,7 @@ class SnapshotWatch:
     def __init__(self, node: Node) -> None:
         self.directory = pathlib.Path(node.data, "raft")
         self.known = self.files()
-        self.start = self.end = None
+        self.start = self.end = 0.0  # until they are known
 
     def files(self) -> set[pathlib.Path]:
         return {*self.directory.glob("state/chunk-*"), *self.directory.glob("snapshot-*.meta")}
@@ -41,7 +41,7 @@ class SnapshotWatch:
 def take_snapshots(lab: Deployment) -> list[tuple[float, float]]:
     """Return the start and end of each node's snapshot. The log is filled only between them."""
     leader = lab.leader()
-    session = re.search(r'<<".*">>', leader.eval_with_retries("erlmcp_session:create(lab)."))[0]
+    [session] = re.findall(r'<<".*">>', leader.eval_with_retries("erlmcp_session:create(lab)."))
     watches = [SnapshotWatch(node) for node in lab.nodes]
 
     def fill_and_check() -> bool:

@@ -9,10 +9,10 @@ import pytest
 import team
 from account_cluster import AccountCluster
 from browser import PHONE, Browser
+from browser_input import ENTER, TAB, click, paste, press, save_screenshot
 from cookie_browser import CookieBrowser
 from oauth_servers import pkce_challenge, with_query
 
-TAB, ENTER = "\ue004", "\ue007"
 TRACKER = {
     "title": "Issue tracker",
     "description": "Search and update issues. Your token needs the scope issues:write.",
@@ -32,46 +32,12 @@ class BridgedCluster(AccountCluster):
     mode = "bridge"
 
 
-def press(browser, keys):
-    browser.request(
-        "POST",
-        browser.session + "/actions",
-        actions=[
-            {
-                "type": "key",
-                "id": "keyboard",
-                "actions": [
-                    {"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")
-                ],
-            }
-        ],
-    )
-
-
-def paste(browser, text):
-    """Paste into the focused field, and submit its form."""
-    browser.devtools("Input.insertText", text=text)
-    press(browser, ENTER)
-
-
 def tab_to(browser, selector):
     for _ in range(20):
         if browser.run("return document.activeElement.matches(arguments[0])", selector):
             return
         press(browser, TAB)
     raise AssertionError(f"the keyboard does not reach {selector}")
-
-
-def save_screenshot(browser, name):
-    if "LAB_SCREENSHOTS" in os.environ:
-        browser.screenshot(os.path.join(os.environ["LAB_SCREENSHOTS"], name + ".webp"))
-
-
-def click(browser, selector):
-    element = browser.request(
-        "POST", browser.session + "/element", using="css selector", value=selector
-    )
-    browser.request("POST", f"{browser.session}/element/{next(iter(element.values()))}/click")
 
 
 def check_page(browser, name, text):

@@ -14,10 +14,10 @@ import fabric
 import team
 from audit import Audited
 from browser import PHONE, Browser
+from browser_input import click, paste, save_screenshot
 from lab import TOP, WAIT_TIMEOUT_S, build_directory, server_path, wait_until
 from oauth_servers import ProtectedUpstream
 from sign_in_cluster import SignInCluster, write_private
-from test_account_browser import click, paste, save_screenshot
 
 FRAGILE = {"command": "python3", "args": [server_path("fragile_server.py")], "state": "shared"}
 JIRA = {
