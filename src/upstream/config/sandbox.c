@@ -249,5 +249,7 @@ enum status upstream_find_secret_files(const struct upstream_file *file, json_t 
 	json_object_foreach (upstream_config_entries(file->json), name, scratch.entry)
 		ok = ok && protect_entry(paths, &scratch);
 	json_decref(scratch.secrets);
+	json_decref(scratch.rotating_secrets);
+	json_decref(scratch.fixed_secrets);
 	return ok ? ST_OK : ST_NOMEM;
 }
