@@ -184,14 +184,23 @@ print_chores() {
 	set_secret="$(admin_command "$first" "secret set NAME") <TOKEN_FILE"
 	echo "When you need to:"
 	echo "- store or rotate a server's token, which its entry names as \${secret:NAME}: $set_secret"
-	echo "- add or change servers: $(admin_command "$first" "apply --servers -") <SERVERS_FILE"
+	echo "- add or change servers, in the output of \`erlmcp-admin show --servers\`, because a file replaces" \
+		"all of them: $(admin_command "$first" "apply --servers -") <SERVERS_FILE"
 	echo "- replace a dead host: erlmcp init $(quote "$dir") --remove OLD_HOST NEW_HOST"
 	echo "- restore after all disks are lost: erlmcp init $(quote "$dir") --restore BACKUP_FILE"
+}
+
+print_missing_secrets() {
+	secrets=$(printf '%s\n' "$servers" | grep -Eo '[$][{]secret:[A-Za-z0-9][A-Za-z0-9_.-]*' | cut -d : -f 2 | sort -u)
+	[ -n "$secrets" ] || return 0
+	echo "Store each shared secret. A server does not start until it has its secrets:"
+	for secret in $secrets; do echo "  $(admin_command "$first" "secret set $secret") <$secret.token"; done
 }
 
 print_connection() {
 	echo "After a few seconds, when the cluster serves, create a personal key:"
 	echo "  $(admin_command "$first" "key create --user $(quote "${SUDO_USER:-${USER:-admin}}") --groups sre")"
+	print_missing_secrets
 	echo "Connect a client with that KEY and the CA's certificate:"
 	echo "  claude mcp add --scope user --transport http erlmcp $url/mcp \\"
 	echo '    --header "Authorization: Bearer KEY"'

@@ -167,6 +167,19 @@ def test_files_of_the_hosts(tmp_path):
     init(tmp_path, "invalid", "--config", "mcp.json", "192.0.2.1", status=78)
 
 
+def test_steps_for_servers(tmp_path):
+    """the first day stores each shared secret once, and the later chore keeps the other servers"""
+    env = {"A": "${secret:wiki}", "B": "${secret:wiki} ${secret:crm.key}"}
+    servers = {"mcpServers": {"wiki": {"command": "cat", "env": env}}}
+    (tmp_path / "mcp.json").write_text(json.dumps(servers))
+    done = init(tmp_path, "team", "--config", "mcp.json", "192.0.2.1")
+    assert [step for step in commands(done) if "secret set" in step] == [
+        "ssh 192.0.2.1 sudo erlmcp-admin secret set crm.key <crm.key.token",
+        "ssh 192.0.2.1 sudo erlmcp-admin secret set wiki <wiki.token",
+    ]
+    assert re.search(r"^- .*show --servers.*replaces all.* apply ", done.stdout, re.MULTILINE)
+
+
 def test_steps_of_a_restore(tmp_path):
     """the backup is verified, one host restores, and the load balancers come last"""
     backup = pathlib.Path(__file__).resolve().parents[1] / "stored/0.10.0/erlmcp.backup"
