@@ -287,6 +287,29 @@ def test_restart_without_a_variable_of_a_server(host):
         assert "NOTES_TOKEN" in host.run("erlmcp --dir node restart").stderr
 
 
+def test_edited_lists_of_hosts(host):
+    """after a host is replaced without restarts, only doctor mentions it, and checks everything"""
+    seeds = host.lab.nodes[0].name + ",erlmcp@127.0.0."
+
+    def write_lists(number):
+        host.write(
+            ERLMCP_SEED_NODES=f"{seeds}{number}",
+            ERLMCP_MCP_ALLOWED_HOSTS=f"node{number}",
+            ERLMCP_HTTP_TRUSTED_PROXIES=f"127.0.0.{number}",
+        )
+
+    write_lists(2)
+    with host.started():
+        write_lists(3)
+
+        def diagnose():
+            done = host.run("erlmcp-admin --dir node doctor", None)
+            return f"{DIFFERENT}seed_nodes" in done.stderr and done.stdout
+
+        assert "differs from the node's" not in wait_until(diagnose, 60, "doctor names the seeds")
+        assert DIFFERENT not in host.run("erlmcp-admin --dir node status", None).stderr
+
+
 def test_settings_of_another_terminal(host):
     """commands name the settings that they lack, and restart refuses to drop them"""
     host.write(ERLMCP_MCP_API_KEYS="false")

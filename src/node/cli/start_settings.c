@@ -9,7 +9,7 @@
  * pid.
  *
  * Settings that the node got from options or its systemd unit are compared only by config and
- * doctor, unless a command needs them to reach other nodes. */
+ * doctor, unless a command needs them to reach other nodes. So are edited lists of hosts. */
 #include "node/cli/start_settings.h"
 
 #include <errno.h>
@@ -36,6 +36,8 @@
 #define NODE_VARIABLES                                                                \
 	"@(OTEL_*|CREDENTIALS_DIRECTORY|SSL_CERT_@(FILE|DIR)|@(HTTP|HTTPS|NO)_PROXY|" \
 	"@(http|https|no)_proxy)"
+/* Settings that list the cluster's hosts. */
+#define HOST_LISTS "@(seed_nodes|http_trusted_proxies|mcp_allowed_hosts)"
 
 enum { COMPARE_TIMEOUT_MS = 1000 };
 
@@ -218,12 +220,22 @@ static bool concerns_command(const struct comparison *comparison, const char *na
 	return fnmatch("@(" CONNECTION_SETTINGS ")", name, FNM_EXTMATCH) == 0;
 }
 
-/* Runs in a child process, because the data directory's file system may hang. */
+/* Adding or replacing a host edits these lists in every member's file, and restarts no member. */
+static bool is_edited_host_list(const char *name, const json_t *started, const json_t *current)
+{
+	return has_source(started, "file") && has_source(current, "file") &&
+	       fnmatch(HOST_LISTS, name, FNM_EXTMATCH) == 0;
+}
+
+/* Write {"shown", "conflicting"}: the names to warn about, and those of them that can mislead the
+ * command. Runs in a child process, because the data directory's file system may hang. */
 static void write_differences(void *arg, int fd)
 {
 	const struct comparison *comparison = arg;
 	const struct cli *c = comparison->cli;
-	json_auto_t *names = json_array();
+	json_auto_t *names = json_pack("{s:[], s:[]}", "shown", "conflicting");
+	json_t *shown = json_object_get(names, "shown");
+	json_t *conflicting = json_object_get(names, "conflicting");
 	json_auto_t *record = NULL;
 	pid_t pid;
 
@@ -234,10 +246,15 @@ static void write_differences(void *arg, int fd)
 		const char *name = config_keys[k].name;
 		const json_t *started = json_object_get(json_object_get(record, "settings"), name);
 		json_auto_t *current = describe_setting(&c->config, k);
+		const bool conflicts = !is_edited_host_list(name, started, current);
 
-		if (started != NULL && setting_differs(started, current) &&
-		    concerns_command(comparison, name, started))
-			(void)json_array_append_new(names, json_string(name));
+		if (started == NULL || !setting_differs(started, current) ||
+		    !concerns_command(comparison, name, started))
+			continue;
+		if (conflicts)
+			(void)json_array_append_new(conflicting, json_string(name));
+		if (conflicts || comparison->thorough)
+			(void)json_array_append_new(shown, json_string(name));
 	}
 	(void)json_dumpfd(names, fd, 0);
 }
@@ -247,7 +264,7 @@ static json_t *report_differences(const struct cli *c, bool thorough)
 	static bool reported;
 	struct comparison comparison = {c, thorough};
 	struct fork_task task;
-	json_t *names = NULL;
+	json_auto_t *names = NULL;
 
 	if (c->config.values.local)
 		return NULL;
@@ -256,12 +273,12 @@ static json_t *report_differences(const struct cli *c, bool thorough)
 		names = json_parse(buf_view(&task.out));
 	fork_task_close(&task);
 	if (!reported)
-		print_names(
-		    c, "warning: this command's settings differ from the running node's: ", names,
-		    ". Use the node's --dir, environment and options, or restart it to "
-		    "apply a change");
+		print_names(c, "warning: this command's settings differ from the running node's: ",
+		            json_object_get(names, "shown"),
+		            ". Use the node's --dir, environment and options, or restart it to "
+		            "apply a change");
 	reported = true;
-	return names;
+	return json_incref(json_object_get(names, "conflicting"));
 }
 
 void start_settings_warn(const struct cli *c)

@@ -24,8 +24,9 @@ void start_settings_record(const struct cli *c);
  * for at most a second. */
 void start_settings_warn(const struct cli *c);
 
-/* Like start_settings_warn(), but includes all options. Returns an array of the names, which the
- * caller owns, or NULL if they are unknown. */
+/* Like start_settings_warn(), but includes all options, and lists of hosts that were edited in the
+ * node's files. Returns an array of the names other than those lists, which the caller owns, or
+ * NULL if they are unknown. */
 json_t *start_settings_diagnose(const struct cli *c);
 
 /* Name the settings that a restart would change on stderr. Returns false after printing an error if
