@@ -244,6 +244,11 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 	long long connected;
 	long long quorum;
 
+	if (!is_local && !knows_voters(status)) {
+		buf_printf(reason,
+		           "this node has not joined a cluster yet: `cluster status` shows why");
+		return MAY_STOP_NO;
+	}
 	/* The local node may not have joined yet. Any other unknown name may be a mistyped voter.
 	 */
 	if (m == NULL && !is_local) {
@@ -253,7 +258,7 @@ enum may_stop_result may_stop_evaluate(const json_t *status, const char *node, s
 	}
 	if (is_rollout_held(status, m, reason))
 		return MAY_STOP_NO;
-	if (!json_get_bool(m, "voter") && (is_local || knows_voters(status))) {
+	if (!json_get_bool(m, "voter")) {
 		buf_printf(reason, "%s is not a voter: stopping it does not affect the quorum",
 		           node);
 		return MAY_STOP_YES;

@@ -129,11 +129,19 @@ TEST(last_report_of_dead_member_holds_nothing_back)
 
 TEST(joining_node_does_not_judge_others)
 {
+	static const char *const reachable_and_dead[] = {"b", "c"};
 	json_auto_t *status = json_loads(
 	    "{\"node\":\"a\",\"state\":\"forming\",\"members\":[{\"name\":\"b\"}]}", 0, NULL);
-	AUTO_BUF output = buf_with_limit(4096);
 
-	assert_int_equal(may_stop_evaluate(status, "b", &output), MAY_STOP_NO);
+	for (size_t i = 0; i < 2; i++) {
+		AUTO_BUF output = buf_with_limit(4096);
+
+		assert_int_equal(may_stop_evaluate(status, reachable_and_dead[i], &output),
+		                 MAY_STOP_NO);
+		assert_string_equal(
+		    buf_text(&output),
+		    "this node has not joined a cluster yet: `cluster status` shows why");
+	}
 }
 
 TEST(unknown_node_may_stop_only_if_local)
