@@ -137,6 +137,22 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 	stats->check = derive_check(up, stats);
 }
 
+/* A reason that is too long is cut between two of its causes if possible, and says so. */
+static void abridge_skip(const char *reason, char *ret, size_t cap)
+{
+	static const char more[] = ". `doctor` on that node shows the rest";
+	char *end = NULL;
+
+	if ((size_t)snprintf(ret, cap, "skipped: %s", reason) < cap)
+		return;
+	for (char *at = ret; (at = strstr(at, ". Also, ")) != NULL; at++) {
+		if ((size_t)(at - ret) + sizeof more <= cap)
+			end = at;
+	}
+	if (end != NULL)
+		memcpy(end, more, sizeof more);
+}
+
 void upstream_get_skipped_stats(const struct upstream_set *set, const char *name,
                                 const json_t *skip, struct upstream_stats *stats)
 {
@@ -146,7 +162,6 @@ void upstream_get_skipped_stats(const struct upstream_set *set, const char *name
 	                                     upstream_set_now_ms(set) - set->file->skipped_ms,
 	                                 .latency.scale = SCALE_CALL};
 	(void)snprintf(stats->name, sizeof stats->name, "%s", name);
-	(void)snprintf(stats->last_error, sizeof stats->last_error, "skipped: %s",
-	               skipped_reason(skip));
+	abridge_skip(skipped_reason(skip), stats->last_error, sizeof stats->last_error);
 	stats->check = fail_check(stats, skipped_reason(skip));
 }

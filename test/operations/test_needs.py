@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 import sys
 
 import pytest
@@ -188,6 +189,29 @@ def test_granted_directory_appears(tmp_path):
         assert b"planted_token" not in alice.post("tools/list").read()
         node.admin("upstreams", "restart", "planted")
         lab.wait_listed("planted")
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+def test_causes_in_upstreams(tmp_path):
+    """a long list of causes ends with a whole one, and a program's mode is not blamed on the sandbox"""
+    program = tmp_path / "program"
+    program.write_text("#!/bin/sh\n")
+    needy = server(**{f"TOKEN{i}": f"${{secret:token{i}}}" for i in range(8)})
+    with Hosts(
+        1, works=server(TOKEN=TOKEN), needy=needy, unmarked={"command": str(program)}
+    ) as lab:
+        lab.settings.update(
+            ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes"
+        )
+        (node,) = lab.serve("works").nodes
+
+        def describe(name):
+            return " ".join(node.admin("upstreams", name, code=None).stdout.split())
+
+        wait_until(lambda: "not executable" in describe("unmarked"), WAIT_TIMEOUT_S, "it fails")
+        assert "sandbox.read" not in describe("unmarked")
+        assert re.search(r"set token\d`\. `doctor` on that node shows", describe("needy"))
+        assert len([one for one in findings(node) if "needy" in one["text"]]) == 8
 
 
 def test_restore(tmp_path):

@@ -319,11 +319,18 @@ static void set_java_directories(struct string_list *env, const char *command)
 static _Noreturn void execute(const char *program, char *const *argv, char *const *env,
                               rlim_t memory)
 {
+	int error;
+
 	if (memory > 0)
 		(void)setrlimit(RLIMIT_DATA, &(struct rlimit){memory, memory});
 	(void)execve(program, argv, env);
-	if (errno != ENOENT)
-		launcher_fail("%s: cannot execute: %s", argv[0], strerror(errno));
+	error = errno;
+	/* Landlock does not affect access(), so no grant would help. The node would advise one if
+	 * the message said "Permission denied". */
+	if (error == EACCES && access(program, X_OK) != 0)
+		launcher_fail("%s: not executable; let the node's user execute it", argv[0]);
+	if (error != ENOENT)
+		launcher_fail("%s: cannot execute: %s", argv[0], strerror(error));
 	(void)fprintf(stderr, "%s: the program or its interpreter does not exist\n", argv[0]);
 	_exit(EXIT_NOT_FOUND);
 }
