@@ -289,7 +289,8 @@ def test_restart_without_a_variable_of_a_server(host):
 
 def test_edited_lists_of_hosts(host):
     """after a host is replaced without restarts, only doctor mentions it, and checks everything"""
-    seeds = host.lab.nodes[0].name + ",erlmcp@127.0.0."
+    name = host.lab.nodes[0].name
+    seeds = f"{name},{name.rpartition('.')[0]}."  # the second is in the lab's own subnet
 
     def write_lists(number):
         host.write(
