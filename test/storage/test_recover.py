@@ -148,6 +148,7 @@ def test_backup_and_restore(cluster):
     assert "backup is intact" in output
     assert f"{others[1].name} does not respond" in output
     assert "can bring back withdrawn permissions" in output, output
+    assert "repeat any `erlmcp-admin secret set`" in output, output
     assert "it will serve alone" in output and "ERLMCP_QUORUM_SIZE is ignored" in output, output
     first.start()
     cluster.wait_serving(first)

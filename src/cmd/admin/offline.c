@@ -189,11 +189,11 @@ void offline_show_last_entry(const struct offline_log_info *log)
 
 void offline_warn_about_revocations(const char *when)
 {
-	(void)printf(
-	    "warning:  this can bring back withdrawn permissions, and unblock users:\n"
-	    "          changes made %s are lost. Before admitting\n"
-	    "          clients, review `erlmcp-admin user list` and `erlmcp-admin show`.\n\n",
-	    when);
+	(void)printf("warning:  this can bring back withdrawn permissions, and unblock users:\n"
+	             "          changes made %s are lost. Before admitting\n"
+	             "          clients, review `erlmcp-admin user list` and `erlmcp-admin show`,\n"
+	             "          and repeat any `erlmcp-admin secret set`.\n\n",
+	             when);
 }
 
 int offline_finish_interrupted(const struct cli *c, bool confirmed)
