@@ -78,7 +78,8 @@ def test_calls_spread_over_three_nodes():
         )
 
         lab.crash(40)
-        wait_counted(lab.nodes, "crashy", "recent_failures", 80)
+        for up in wait_counted(lab.nodes, "crashy", "recent_failures", 80):
+            assert up["calls_done"] >= up["calls_failed"]
         wait_until(
             lambda: any(up["failing"] for up in entries(lab.nodes, "crashy")), 60, "it is failing"
         )

@@ -38,6 +38,7 @@ enum upstream_check {
  * request, such as invalid params, change nothing here. */
 struct upstream_health {
 	uint64_t failures;    /* timeouts, lost calls and JSON-RPC errors */
+	uint64_t refusals;    /* those failures that never reached an instance */
 	uint64_t tool_errors; /* results with isError */
 	int64_t last_ms;      /* monotonic time of the latest failure or tool error */
 	char last_error[256]; /* its description; printable, with secrets redacted */

@@ -113,12 +113,14 @@ void upstream_count_error(struct upstream *up, const struct call *call, const js
 		(void)snprintf(reason, sizeof reason, "error %" JSON_INTEGER_FORMAT ": %.200s",
 		               json_integer_value(code),
 		               json_is_string(message) ? json_string_value(message) : "");
-		upstream_count_failure(up, call, reason);
+		upstream_count_failed_attempt(up, call, reason, true);
+		upstream_count_last_attempt(up, call);
 	}
 }
 
 void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason)
 {
+	up->health->calls.refusals++;
 	upstream_count_failed_attempt(up, call, reason, true);
 	upstream_count_last_attempt(up, call);
 }

@@ -25,7 +25,8 @@ struct streak *upstream_streak(const struct upstream *up);
 void upstream_count_result(struct upstream *up, const struct call *call, const json_t *result);
 /* Count a call that has a JSON-RPC error, in which secrets are already redacted. */
 void upstream_count_error(struct upstream *up, const struct call *call, const json_t *error);
-/* Count a call that the upstream has failed for the given reason, and that no node tries again. */
+/* Count a call that fails through the upstream's fault before it reaches an instance, and that no
+ * node tries again. */
 void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason);
 /* Count a failed attempt that another node may repeat. It counts toward the recent error rate only
  * if upstream_at_fault is true, and one of the next two functions must then follow. */
