@@ -330,12 +330,14 @@ def test_help_with_personal_tokens():
         assert 'type="text" name="secret.jira_email"' in page.body
         assert 'type="password" name="secret"' in page.body
         browser.submit(page, "Save", secret="expired", **{"secret.jira_email": "a@example.com"})
-        for server, step in (
-            ("wiki", "Your client has the tool's message"),
-            ("jira", "If jira keeps failing, check that your token has not expired"),
+        for server, how, step in (
+            ("wiki", "result", "Your client has the tool's message"),
+            ("wiki", "error", "If this keeps happening, send the request ID to an operator"),
+            ("jira", "result", "If jira keeps failing, check that your token has not expired"),
         ):
             assert step not in browser.open("/account").text
-            client.request("tools/call", name=f"{server}_quote", arguments={"text": "401"})
+            arguments = {"text": "401", "how": how}
+            client.request("tools/call", name=f"{server}_quote", arguments=arguments)
             wait_until(lambda: step in browser.open("/account").text, 30, step)
 
 

@@ -707,6 +707,9 @@ static void put_next_step(struct buf *html, const struct account_view *view, con
 		html_printf(html,
 		            "<br>Your client has the tool's message. If that does not explain "
 		            "it, send the request ID to an operator.");
+	else
+		html_printf(html,
+		            "<br>If this keeps happening, send the request ID to an operator.");
 }
 
 /* Returns false if the record is not shown. */
