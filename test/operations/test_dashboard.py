@@ -687,6 +687,8 @@ def test_outage(last_to_die):
             for banner in browser.run("return [...banners]"):
                 if "1 of 3 voters reachable" in banner:
                     assert not re.search("Service continues|elects|: serving|The leader is", banner)
+            assert "Start the unreachable members (RB-008" in browser.text("#verdict")
+            assert "continue to serve" not in browser.text("#verdict")
             assert links(browser, "#verdict")[:2] == ["RB-008", "RB-010"]
             save_screenshot(browser, "outage")
 
@@ -698,4 +700,7 @@ def test_outage(last_to_die):
             headline(browser, "All 3 nodes are serving")
             assert browser.run(BARS_AT, down_ms) == ["unknown"] * 3
             browser.await_text("unknown (this node has no record)", "#hour")
+            browser.await_text("calls from before a node's start are not counted", "#service")
+            later = "view.status.uptime_ms = 3e5; return hasStartedRecently(view.status.members.find((m) => m.self))"
+            assert not browser.run(later)
             save_screenshot(browser, "restarted")

@@ -22,7 +22,7 @@ function limitedSummary({ health }) {
 		headline: health.ready ? "Serving again" : troubleHeadline(health, null),
 		lines: health.ready ? ["Reload this page if the details do not appear."]
 			: [describeOutage(health), [element("b", {}, "Why: "), ...prose(`${health.message}.`)],
-				[element("b", {}, "What to do: "), ...prose(health.remedy)]],
+				[element("b", {}, "What to do: "), ...prose(describeRemedy(health))]],
 	};
 }
 

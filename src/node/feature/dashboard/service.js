@@ -5,6 +5,7 @@
 
 const STALE_MS = 7000; /* nodes are queried every 2 s, with a timeout of 3 s */
 const RECENT_WINDOW = "5\u00a0min"; /* of recent_calls and recent_failures */
+const RECENT_WINDOW_MS = 300e3;
 const FAILURES = { shown: 5, most: 40, perNode: 10, windowMs: 3600e3 };
 const OUTCOMES = {
 	error: "the upstream failed or returned a JSON-RPC error",
@@ -130,12 +131,19 @@ function describeRevision(revision) {
 		", by ", element("bdi", {}, by), `, ${day(revision.time_ms)} ${clock(revision.time_ms, 5)} UTC`];
 }
 
+/* A node keeps its counts in memory, so a restart loses them. */
+function hasStartedRecently(m) {
+	const uptime = m.self ? view.status.uptime_ms : m.report?.uptime_ms;
+	return dataState(m) === "current" && uptime < RECENT_WINDOW_MS;
+}
+
 function drawService() {
 	const rows = upstreamRows();
 	const known = rows.filter((row) => row.current.length > 0);
 	const counts = countCalls(rows.flatMap((row) => row.current.map((cell) => cell.upstream)));
 	const healthy = known.filter((row) => !row.trouble).length;
 	const missing = view.status.members.filter((m) => ["stale", "unreachable"].includes(dataState(m)));
+	const started = view.status.members.filter(hasStartedRecently);
 	const item = (what, value, tone) => element("div", {}, element("dt", {}, what), element("dd", { class: tone }, value));
 	fill("service", element("div", {}, element("h2", {}, "MCP endpoint"),
 		element("p", { class: "endpoint" }, element("code", { id: "endpoint" }, endpoint()),
@@ -146,6 +154,8 @@ function drawService() {
 		item(`Error rate, ${RECENT_WINDOW}`, errorRate(counts), healthy < known.length && "bad"),
 		item("MCP sessions", view.service.sessions.toLocaleString("en"))),
 	element("p", { class: "partial", id: "revision" }, describeRevision(view.service.revision)),
+	started.length > 0 && element("p", { class: "partial" },
+		`${nodeList(started)} started within the last ${RECENT_WINDOW}, and calls from before a node's start are not counted.`),
 	missing.length > 0 && element("p", { class: "partial" }, `Upstreams and calls on ${nodeList(missing)} are not counted.`));
 }
 

@@ -100,13 +100,21 @@ function describeQuorum(status) {
 		status.state_age_ms > 86400e3 ? `${day(since)} ` : ""}${clock(since)}\u00a0UTC.`;
 }
 
-/* Say who is affected while this node is in a minority. It cannot see behind a partition, but it
- * knows which processes have exited. */
+/* A node cannot see behind a partition, but it knows which processes have exited. */
+function tooFewAreRunning({ reason, peers, needed }) {
+	return reason === "no_majority" && Boolean(peers) && peers.filter((peer) => !peer.dead).length < needed;
+}
+
+/* The node's own remedy allows for a majority elsewhere. */
+function describeRemedy(health) {
+	return tooFewAreRunning(health) ? "Start the unreachable members (RB-008, RB-010)." : health.remedy;
+}
+
+/* Say who is affected while this node is in a minority. */
 function describeOutage(health) {
 	if (health.reason !== "no_majority")
 		return null;
-	const mayRun = (health.peers ?? []).filter((peer) => !peer.dead).length;
-	return [element("b", {}, "Impact: "), health.peers && mayRun < health.needed
+	return [element("b", {}, "Impact: "), tooFewAreRunning(health)
 		? "The whole gateway refuses calls, because too few nodes are running to form a quorum."
 		: "This node refuses calls. Unless the other nodes still have a quorum among themselves, the whole gateway refuses calls."];
 }
@@ -202,7 +210,7 @@ function summarize() {
 		tone: keepsServing || TRANSIENT_REASONS.includes(health.reason) ? "warn" : "bad",
 		headline: troubleHeadline(health, status),
 		lines: [describeOutage(health), [element("b", {}, "Why: "), ...prose(`${describeCause(health, status)}.`)],
-			[element("b", {}, "What to do: "), ...prose(`${health.remedy} `), status && runbookLink(runbook)],
+			[element("b", {}, "What to do: "), ...prose(`${describeRemedy(health)} `), status && runbookLink(runbook)],
 			...(status ? findProblems(status).flatMap((p) => p.lines ?? []) : []),
 			status ? element("small", {}, describeQuorum(status)) : view.status && `The data below is from ${clock(view.status.wall_ms)}\u00a0UTC.`],
 	};
