@@ -173,6 +173,7 @@ def test_remove():
 
         backup = os.path.join(lab.directory, "backup")  # has the other user's grant
         first.admin("backup", backup)
-        first.stop()
+        for node in lab.nodes:
+            node.stop()
         first.wipe()
         assert "for upstreams (1)" in first.admin("restore", backup).text
