@@ -33,11 +33,19 @@ struct record {
 	struct call_list lists[STREAK_OUTCOMES];
 };
 
+/* The times of the first and the last of some calls. */
+struct period {
+	int64_t first_us;
+	int64_t last_us;
+};
+
 struct streak {
 	struct record *records; /* the first is this node's */
 	size_t n_records;
 	enum streak_flag flag;
 	int64_t failed_us; /* this node's latest failure in the streak that raised the flag */
+	bool is_confirmed;
+	struct period claimed; /* until then, the failures that are taken to be in a row */
 };
 
 /* Some calls of all nodes. */
@@ -46,7 +54,10 @@ struct tally {
 	uint32_t user;      /* of any one of them */
 	bool several_users; /* they are not all that user's */
 	int64_t own_us;     /* this node's latest, or NEVER */
+	struct period period;
 };
+
+static const struct tally no_calls = {.own_us = NEVER, .period = {INT64_MAX, NEVER}};
 
 struct streak *streak_new(void)
 {
@@ -82,7 +93,7 @@ static struct ended_call find_last_success(const struct streak *streak)
 static struct tally count_after(const struct streak *streak, enum streak_outcome outcome,
                                 int64_t after_us)
 {
-	struct tally tally = {.own_us = NEVER};
+	struct tally tally = no_calls;
 
 	for (size_t i = 0; i < streak->n_records; i++) {
 		const struct call_list *list = &streak->records[i].lists[outcome];
@@ -94,9 +105,17 @@ static struct tally count_after(const struct streak *streak, enum streak_outcome
 				tally.several_users = true;
 			if (i == 0 && j == 0)
 				tally.own_us = list->calls[j].at_us;
+			tally.period.first_us = MIN(tally.period.first_us, list->calls[j].at_us);
+			tally.period.last_us = MAX(tally.period.last_us, list->calls[j].at_us);
 		}
 	}
 	return tally;
+}
+
+static bool has_success_within(const struct streak *streak, struct period period)
+{
+	return count_after(streak, STREAK_SUCCESS, period.first_us).n >
+	       count_after(streak, STREAK_SUCCESS, period.last_us).n;
 }
 
 static void raise_flag_if_due(struct streak *streak, int64_t now_ms)
@@ -109,13 +128,18 @@ static void raise_flag_if_due(struct streak *streak, int64_t now_ms)
 	const int64_t wait_ms = others_succeed ? STREAK_ONE_USER_MS : STREAK_SETTLE_MS;
 
 	if (!tool_errors.several_users)
-		tool_errors = (struct tally){.own_us = NEVER};
+		tool_errors = no_calls;
 	if (failures.n + tool_errors.n < STREAK_FAILURES)
 		return;
 	if (failures.own_us == NEVER && tool_errors.own_us == NEVER)
 		return;
 	if (success.at_us > (now_ms - wait_ms) * 1000)
 		return;
+	/* Further failures must not put off the confirmation. */
+	if (streak->flag == STREAK_CLEAR || has_success_within(streak, streak->claimed))
+		streak->claimed =
+		    (struct period){MIN(failures.period.first_us, tool_errors.period.first_us),
+		                    MAX(failures.period.last_us, tool_errors.period.last_us)};
 	streak->flag = tool_errors.n == 0 ? STREAK_OF_FAILURES : STREAK_WITH_TOOL_ERRORS;
 	streak->failed_us = MAX(failures.own_us, tool_errors.own_us);
 }
@@ -126,7 +150,14 @@ enum streak_flag streak_judge(struct streak *streak, int64_t now_ms)
 	if (streak->failed_us <= (now_ms - STREAK_EXPIRY_MS) * 1000 ||
 	    count_after(streak, STREAK_SUCCESS, streak->failed_us).n >= STREAK_SUCCESSES)
 		streak->flag = STREAK_CLEAR;
-	return streak->flag;
+	if (streak->flag == STREAK_CLEAR) {
+		streak->is_confirmed = false;
+		return STREAK_CLEAR;
+	}
+	if (streak->claimed.last_us / 1000 <= now_ms - STREAK_SETTLE_MS &&
+	    !has_success_within(streak, streak->claimed))
+		streak->is_confirmed = true;
+	return streak->is_confirmed ? streak->flag : STREAK_UNCONFIRMED;
 }
 
 /* --- This node's calls ----------------------------------------------------------------------- */

@@ -11,6 +11,9 @@
  * otherwise they neither extend a streak nor end it. STREAK_SUCCESSES successes anywhere clear the
  * flag, and so does STREAK_EXPIRY_MS without another failure here.
  *
+ * News of a success between those failures may still be on its way. The flag is therefore
+ * unconfirmed until STREAK_SETTLE_MS after the last of them, and stays so if such news arrives.
+ *
  * No I/O; times are monotonic milliseconds. */
 #ifndef UPSTREAM_DIAGNOSTICS_STREAK_H
 #define UPSTREAM_DIAGNOSTICS_STREAK_H
@@ -25,7 +28,7 @@ enum {
 	STREAK_FAILURES = 10,
 	STREAK_SUCCESSES = 5,
 	STREAK_EXPIRY_MS = 3600000,
-	/* The flag waits this long after a success, since news of a later one may be on its way. */
+	/* The time for news to arrive. The flag also waits this long after a success. */
 	STREAK_SETTLE_MS = 3000,
 	/* It waits this long if only one user fails, and the success was another's. */
 	STREAK_ONE_USER_MS = 30000,
@@ -35,7 +38,7 @@ enum {
 enum streak_outcome { STREAK_SUCCESS, STREAK_FAILURE, STREAK_TOOL_ERROR, STREAK_OUTCOMES };
 
 /* Whether the flag is raised, and by what. */
-enum streak_flag { STREAK_CLEAR, STREAK_OF_FAILURES, STREAK_WITH_TOOL_ERRORS };
+enum streak_flag { STREAK_CLEAR, STREAK_UNCONFIRMED, STREAK_OF_FAILURES, STREAK_WITH_TOOL_ERRORS };
 
 struct streak;
 

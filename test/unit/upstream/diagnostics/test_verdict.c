@@ -67,11 +67,12 @@ TEST(ten_failures_count_however_slow_and_spread_out)
 		add_calls(i % NODES, 1, STREAK_FAILURE, "user:ann");
 	}
 	for (int i = 0; i < NODES; i++)
-		assert_int_equal(verdict_after(0, i), VERDICT_FAILURES);
-	assert_int_equal(verdict_after(STREAK_EXPIRY_MS - 1000, 0), VERDICT_FAILURES);
+		assert_int_equal(verdict_after(STREAK_SETTLE_MS, i), VERDICT_FAILURES);
+	assert_int_equal(verdict_after(STREAK_EXPIRY_MS - NODES * STREAK_SETTLE_MS - 1000, 0),
+	                 VERDICT_FAILURES);
 	assert_int_equal(verdict_after(1000, 0), VERDICT_HEALTHY);
 	add_calls(0, 1, STREAK_FAILURE, "user:ann");
-	assert_int_equal(verdict_after(0, 0), VERDICT_FAILURES);
+	assert_int_equal(verdict_after(STREAK_SETTLE_MS, 0), VERDICT_FAILURES);
 	close_nodes();
 }
 
@@ -83,8 +84,45 @@ TEST(success_on_another_node_ends_a_streak)
 	add_calls(0, 9, STREAK_FAILURE, "user:ann");
 	assert_int_equal(verdict_after(STREAK_SETTLE_MS, 0), VERDICT_HEALTHY);
 	add_calls(0, 1, STREAK_FAILURE, "user:ann");
-	assert_int_equal(verdict_after(0, 0), VERDICT_FAILURES);
+	assert_int_equal(verdict_after(STREAK_SETTLE_MS, 0), VERDICT_FAILURES);
 	assert_int_equal(verdict_after(0, 1), VERDICT_HEALTHY); /* none of its calls failed */
+	close_nodes();
+}
+
+/* Two users get tool errors on node 0. */
+static void add_error_pairs(int n, bool with_successes)
+{
+	while (n-- > 0) {
+		add_calls(0, 1, STREAK_TOOL_ERROR, "user:ann");
+		add_calls(0, 1, STREAK_TOOL_ERROR, "user:bob");
+		if (with_successes)
+			add_calls(1, 1, STREAK_SUCCESS, "user:eve");
+	}
+}
+
+TEST(successes_whose_news_is_late_prevent_the_flag)
+{
+	open_nodes();
+	add_error_pairs(12, true);
+	assert_int_equal(evidence_judge(&nodes[0], clock_of(0), false), VERDICT_HEALTHY);
+	for (int i = 0; i < 10; i++)
+		assert_int_equal(verdict_after(1000, 0), VERDICT_HEALTHY);
+	add_error_pairs(5, false);
+	assert_int_equal(verdict_after(0, 0), VERDICT_HEALTHY);
+	assert_int_equal(verdict_after(STREAK_SETTLE_MS, 0), VERDICT_TOOL_ERRORS);
+	close_nodes();
+}
+
+TEST(further_failures_do_not_put_off_the_flag)
+{
+	open_nodes();
+	for (int i = 0; i < STREAK_SETTLE_MS / 1000; i++) {
+		add_error_pairs(10, false);
+		assert_int_equal(verdict_after(0, 0), VERDICT_HEALTHY);
+		now_ms += 1000;
+	}
+	add_error_pairs(10, false);
+	assert_int_equal(verdict_after(0, 0), VERDICT_TOOL_ERRORS);
 	close_nodes();
 }
 
@@ -95,7 +133,7 @@ TEST(tool_errors_need_two_users)
 	add_calls(0, 4, STREAK_FAILURE, "user:ann");
 	assert_int_equal(verdict_after(60000, 0), VERDICT_HEALTHY);
 	add_calls(1, 1, STREAK_TOOL_ERROR, "oauth:bob");
-	assert_int_equal(verdict_after(0, 0), VERDICT_TOOL_ERRORS);
+	assert_int_equal(verdict_after(STREAK_SETTLE_MS, 0), VERDICT_TOOL_ERRORS);
 	assert_int_equal(verdict_after(0, 1), VERDICT_TOOL_ERRORS);
 	close_nodes();
 }
@@ -105,7 +143,7 @@ TEST(flood_of_one_user_does_not_hide_another)
 	open_nodes();
 	add_calls(0, 1, STREAK_TOOL_ERROR, "user:bob");
 	add_calls(0, 100, STREAK_TOOL_ERROR, "user:ann");
-	assert_int_equal(verdict_after(0, 0), VERDICT_TOOL_ERRORS);
+	assert_int_equal(verdict_after(STREAK_SETTLE_MS, 0), VERDICT_TOOL_ERRORS);
 	add_calls(0, 5, STREAK_SUCCESS, "user:bob");
 	add_calls(0, 100, STREAK_TOOL_ERROR, "user:ann");
 	assert_int_equal(verdict_after(60000, 0), VERDICT_HEALTHY);
@@ -116,7 +154,7 @@ TEST(shared_principal_counts_as_several_users)
 {
 	open_nodes();
 	add_calls(0, 10, STREAK_TOOL_ERROR, NULL);
-	assert_int_equal(verdict_after(0, 0), VERDICT_TOOL_ERRORS);
+	assert_int_equal(verdict_after(STREAK_SETTLE_MS, 0), VERDICT_TOOL_ERRORS);
 	close_nodes();
 }
 
@@ -137,7 +175,7 @@ TEST(five_successes_anywhere_clear_the_flag)
 	open_nodes();
 	add_calls(0, 20, STREAK_FAILURE, "user:ann");
 	add_calls(0, 20, STREAK_FAILURE, "user:bob");
-	assert_int_equal(verdict_after(0, 0), VERDICT_MOSTLY_FAILS);
+	assert_int_equal(verdict_after(STREAK_SETTLE_MS, 0), VERDICT_MOSTLY_FAILS);
 	for (int i = 0; i < 5; i++) {
 		assert_int_not_equal(verdict_after(1000, 0), VERDICT_HEALTHY);
 		add_calls(i % NODES, 1, STREAK_SUCCESS, "user:ann");
@@ -151,7 +189,7 @@ TEST(streak_that_ends_between_verdicts_counts)
 	open_nodes();
 	add_calls(0, 10, STREAK_FAILURE, "user:ann");
 	add_calls(0, 4, STREAK_SUCCESS, "user:ann");
-	assert_int_equal(verdict_after(0, 0), VERDICT_FAILURES);
+	assert_int_equal(verdict_after(STREAK_SETTLE_MS, 0), VERDICT_FAILURES);
 	close_nodes();
 }
 
@@ -200,6 +238,6 @@ TEST(records_of_many_processes_replace_the_oldest)
 	}
 	add_calls(0, 1, STREAK_FAILURE, "user:ann");
 	add_calls(1, 9, STREAK_FAILURE, "user:ann");
-	assert_int_equal(verdict_after(0, 0), VERDICT_FAILURES);
+	assert_int_equal(verdict_after(STREAK_SETTLE_MS, 0), VERDICT_FAILURES);
 	close_nodes();
 }
