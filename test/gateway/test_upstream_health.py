@@ -1,8 +1,11 @@
 """The verdict on an upstream's health, and the commands, alarm and metrics that show it."""
 
+import os
+import time
+
 import team
 from diagnostics import alarms
-from failing_team import PRIVATE, failing_team
+from failing_team import PRIVATE, failing_team, fragile
 from host import previous_release
 from lab import wait_until
 from scrape import Metrics
@@ -83,6 +86,36 @@ def test_calls_spread_over_three_nodes():
         wait_until(
             lambda: any(up["failing"] for up in entries(lab.nodes, "crashy")), 60, "it is failing"
         )
+
+
+def give_up_on_calls(lab, name, patience_s):
+    """Have each user cancel five calls that the server has received and ignored."""
+    calls = []
+    for number, user in enumerate([lab.alice, lab.bob] * 5):
+        client = team.User(user.node, user.name, key=user.key).initialize()
+        arguments = {"how": "hang", "text": os.path.join(lab.directory, f"{name}{number}")}
+        message = client.message("tools/call", name=f"{name}_quote", arguments=arguments)
+        calls.append((client, message["id"], client.transmit("POST", message)))
+        wait_until(lambda path=arguments["text"]: os.path.exists(path), 60, "the call has arrived")
+    time.sleep(patience_s)
+    for client, request_id, connection in calls:
+        assert client.cancel(request_id).status == 202
+        connection.close()
+
+
+def test_hung_server():
+    """a server is flagged if its clients give up before the timeout, unless they do so quickly"""
+    with failing_team(hung=fragile("shared") | {"timeout": 60}) as lab:
+        lab.serve("hung")
+        give_up_on_calls(lab, "search", 0)
+        give_up_on_calls(lab, "hung", 6)  # a tenth of the timeout
+        wait_until(
+            lambda: "s without a response"
+            in str([u["failing_cause"] for u in entries(lab.nodes, "hung")]),
+            60,
+            "it is failing",
+        )
+        assert not any(up["failing"] for up in entries(lab.nodes, "search"))
 
 
 def test_with_the_previous_release():

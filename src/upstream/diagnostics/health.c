@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/printable.h"
@@ -13,6 +14,9 @@
 #include "upstream/config/policy.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/verdict.h"
+
+/* A canceled call suggests a hung upstream after this long, or after this part of its timeout. */
+enum { HUNG_CALL_MS = 30000, HUNG_CALL_TIMEOUT_DIVISOR = 10 };
 
 struct list_failure {
 	char error[256]; /* empty if the latest fetch succeeded */
@@ -137,6 +141,18 @@ void upstream_count_failed_attempt(struct upstream *up, const struct call *call,
 void upstream_count_last_attempt(struct upstream *up, const struct call *call)
 {
 	count_outcome(up, call, STREAK_FAILURE);
+}
+
+void upstream_count_cancellation(struct upstream *up, const struct call *call, int64_t waited_ms)
+{
+	char reason[64];
+
+	if (waited_ms < MIN(HUNG_CALL_MS, up->config->timeout_ms / HUNG_CALL_TIMEOUT_DIVISOR))
+		return;
+	(void)snprintf(reason, sizeof reason, "canceled after %" PRId64 " s without a response",
+	               waited_ms / 1000);
+	count_outcome(up, call, STREAK_TOOL_ERROR);
+	record_error(up, call, reason);
 }
 
 void upstream_count_reroute(struct upstream *up)

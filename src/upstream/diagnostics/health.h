@@ -34,6 +34,9 @@ void upstream_count_failed_attempt(struct upstream *up, const struct call *call,
                                    bool upstream_at_fault);
 /* Record that the client gets the failure of the attempt that has just been counted. */
 void upstream_count_last_attempt(struct upstream *up, const struct call *call);
+/* Count a call that was canceled after waited_ms, in which the upstream sent nothing for it. Many
+ * clients give up before the timeout, so a long wait counts in a streak as a tool error does. */
+void upstream_count_cancellation(struct upstream *up, const struct call *call, int64_t waited_ms);
 /* Record that a call that has just been counted in the recent error rate was passed to another
  * node, which counts it again. */
 void upstream_count_reroute(struct upstream *up);

@@ -2,10 +2,12 @@
 rejects invalid capabilities; it then exits and prints them. It also exits if $LAB/broken-$NODE exists.
 
   node    returns $NODE
-  quote   fails with its `text` argument, as a tool error or, depending on `how`, an "error" or a "crash"
+  quote   fails with its `text` argument, as a tool error or, depending on `how`, an "error" or a "crash".
+          With "hang", it creates the file that `text` names, and never responds.
 """
 
 import os
+import pathlib
 import sys
 
 from stdio_loop import Error, serve, text, tool
@@ -28,6 +30,9 @@ def call(request):
         return text(NODE)
     if arguments.get("how") == "crash":
         sys.exit(arguments["text"])
+    if arguments.get("how") == "hang":
+        pathlib.Path(arguments["text"]).touch()
+        return None
     if arguments.get("how") == "error":
         return Error(code=-32603, message=arguments["text"])
     return text(arguments["text"], isError=True)
