@@ -74,8 +74,10 @@ def check_recovering(node, voters=1):
     status = wait_until(poll, 60, f"{node} serves")
     assert status["quorum"]["regrowing"] and status["quorum"]["size"] == 3, status["quorum"]
     assert f"recovered with {voters} of 3 voters" in status["quorum"]["warning"], status["quorum"]
+    assert "they rejoin" in status["quorum"]["warning"]
     assert any(
-        a["text"].startswith("recovered with too few voters") for a in status["alarms"]
+        a["text"].startswith("recovered with too few voters") and "they rejoin" in a["text"]
+        for a in status["alarms"]
     ), status["alarms"]
     wait_until(lambda: node.shell("sh", CHECK).returncode == 0, 60, f"{node} passes the check")
 

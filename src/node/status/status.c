@@ -45,8 +45,9 @@ static bool format_quorum_warning(const struct node *n, const struct status_samp
 	if (s->cluster.recovering && voters < size) {
 		(void)snprintf(ret, cap,
 		               "recovered with %u of %u voters: the quorum is a majority of the "
-		               "current voters until their number reaches ERLMCP_QUORUM_SIZE. Add "
-		               "members with `erlmcp-admin cluster join`",
+		               "current voters until their number reaches ERLMCP_QUORUM_SIZE. "
+		               "Start the seeds with empty data directories, and they rejoin; add "
+		               "other voters with `erlmcp-admin cluster join NODE`",
 		               voters, size);
 		return true;
 	}

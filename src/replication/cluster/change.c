@@ -142,7 +142,8 @@ static void update_recovery_state(struct cluster *c)
 	alarm_raise(
 	    c, cluster_self(c), ALARM_RECOVERING,
 	    "the cluster has fewer voters than ERLMCP_QUORUM_SIZE=%u and uses a simple majority "
-	    "until it reaches that size; add voters with `erlmcp-admin cluster join`",
+	    "until it reaches that size. Start its seeds with empty data directories, and they "
+	    "rejoin; add other voters with `erlmcp-admin cluster join NODE`",
 	    c->config.quorum_size);
 }
 

@@ -156,8 +156,9 @@ static void report_foreign_cluster(struct cluster *c, struct member *m)
 	if (identity_same_lineage(theirs, ours))
 		alarm_raise(c, m, ALARM_FOREIGN,
 		            "%.100s is in cluster %016" PRIx64 ", this node in %016" PRIx64
-		            "; `erlmcp-admin cluster resolve` shows what differs",
-		            m->name, theirs, ours);
+		            "; `erlmcp-admin cluster resolve %.100s --keep THIS` shows what "
+		            "differs, and changes nothing",
+		            m->name, theirs, ours, m->name);
 	else if (view_is_configured(c->raft, m))
 		alarm_raise(c, m, ALARM_UNRELATED,
 		            "%.100s is in cluster %016" PRIx64

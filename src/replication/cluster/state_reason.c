@@ -319,6 +319,9 @@ static void format_forming(struct reason_writer *w)
 	} else if (w->cause == CAUSE_NOT_ADMITTED && find_admitting_peer(c)->lacks_seeds) {
 		append(w, "%.100s has no seeds, and admits nobody while it is the only voter",
 		       find_admitting_peer(c)->name);
+	} else if (w->cause == CAUSE_NOT_ADMITTED && c->config.join != JOIN_NONE) {
+		append(w, "%.100s belongs to a cluster; waiting for admission (ERLMCP_JOIN)",
+		       find_admitting_peer(c)->name);
 	} else if (w->cause == CAUSE_NOT_ADMITTED) {
 		append(w,
 		       "%.100s belongs to a cluster; waiting for admission (if this node is new, "

@@ -111,6 +111,22 @@ TEST(node_expecting_no_member_cannot_join)
 	sim_free(s);
 }
 
+/* Without a majority, nobody can admit the node, so its reason stays the same. */
+TEST(node_that_asks_to_join_is_not_told_to_run_a_command)
+{
+	struct sim *s = setup_reused_name("abd");
+	struct cluster_status status;
+
+	sim_kill(s, 'b');
+	sim_node(s, 'd')->config.join = JOIN_VOTER;
+	sim_start(s, "d");
+	sim_run_ms(s, 3000);
+	sim_status(s, 'd', &status);
+	assert_string_equal(status.reason,
+	                    "erlmcp@a belongs to a cluster; waiting for admission (ERLMCP_JOIN)");
+	sim_free(s);
+}
+
 /* Node c expects b, which is still a member, and d and e, which are not. */
 TEST(one_expected_member_suffices_to_rejoin_with_empty_disk)
 {
