@@ -305,6 +305,7 @@ def test_edited_lists_of_hosts(host):
 
         def diagnose():
             done = host.run("erlmcp-admin --dir node doctor", None)
+            assert "http_trusted_proxies" not in done.stderr  # they are reloaded
             return f"{DIFFERENT}seed_nodes" in done.stderr and done.stdout
 
         assert "differs from the node's" not in wait_until(diagnose, 60, "doctor names the seeds")

@@ -227,6 +227,13 @@ static bool is_edited_host_list(const char *name, const json_t *started, const j
 	       fnmatch(HOST_LISTS, name, FNM_EXTMATCH) == 0;
 }
 
+/* A node reloads its trusted proxies from erlmcp.env; see node/watch/settings_watch.h. */
+static bool is_reloaded(const struct config_key *key, const json_t *started)
+{
+	return strcmp(key->name, "http_trusted_proxies") == 0 && settings_file_supplies(key->env) &&
+	       (has_source(started, "file") || has_source(started, ""));
+}
+
 /* Write {"shown", "conflicting"}: the names to warn about, and those of them that can mislead the
  * command. Runs in a child process, because the data directory's file system may hang. */
 static void write_differences(void *arg, int fd)
@@ -249,7 +256,8 @@ static void write_differences(void *arg, int fd)
 		const bool conflicts = !is_edited_host_list(name, started, current);
 
 		if (started == NULL || !setting_differs(started, current) ||
-		    !concerns_command(comparison, name, started))
+		    !concerns_command(comparison, name, started) ||
+		    is_reloaded(&config_keys[k], started))
 			continue;
 		if (conflicts)
 			(void)json_array_append_new(conflicting, json_string(name));
