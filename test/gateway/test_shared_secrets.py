@@ -133,7 +133,7 @@ def test_places_and_bad_input():
         with Gateway(wiki=server("${secret:wiki:-unset}${secret:more:-}")) as lab:
             (node,) = start(lab, "wiki")
             assert token_on(node) == "unset"
-            set_secret(node, "wiki", OLD)
+            set_secret(node, "wiki", f"\n \t{OLD} \r\n")
             assert token_on(node) == OLD
 
             assert "secret set web" in edit(node, lambda all_: all_.update(web=header), code=1)

@@ -83,7 +83,21 @@ static const char *read_standard_input(struct buf *value)
 	return value->len > SHARED_SECRET_VALUE_MAX ? "the value is longer than 32 KiB" : NULL;
 }
 
-/* As with ${file:PATH}, trailing white space is not a part of the value. */
+static void trim_white_space(struct buf *value)
+{
+	size_t start = 0;
+
+	while (value->len > 0 && isspace(value->base[value->len - 1]))
+		value->len--;
+	while (start < value->len && isspace(value->base[start]))
+		start++;
+	if (start == 0)
+		return;
+	value->len -= start;
+	memmove(value->base, value->base + start, value->len);
+}
+
+/* As with a personal token, surrounding white space is not a part of the value. */
 static const char *read_value(struct buf *value)
 {
 	const char *cause =
@@ -91,8 +105,7 @@ static const char *read_value(struct buf *value)
 
 	if (cause != NULL || text_file_accept(value, &cause) != ST_OK)
 		return cause;
-	while (value->len > 0 && isspace(value->base[value->len - 1]))
-		value->len--;
+	trim_white_space(value);
 	for (size_t i = 0; i < value->len; i++) {
 		if (iscntrl(value->base[i]) && !isspace(value->base[i]))
 			return "the value contains a control character";
