@@ -548,6 +548,20 @@ bool upstream_trial_restarts(const struct upstream_trial *trial, const char *nam
 	return old != NULL && up != NULL && !upstream_config_runs_alike(old->config, up->config);
 }
 
+json_t *upstream_trial_skipped_additions(const struct upstream_trial *trial)
+{
+	json_t *names = json_array();
+	const char *name;
+	json_t *skip;
+
+	json_object_foreach (trial->set.file->skipped, name, skip) {
+		if (skipped_status(skip) != ST_REFUSED && find_served(&trial->set, name) == NULL &&
+		    json_object_get(trial->set.served->file->skipped, name) == NULL)
+			(void)json_array_append_new(names, json_string(name));
+	}
+	return names;
+}
+
 void upstream_trial_close(struct upstream_trial *trial)
 {
 	if (trial == NULL || trial->closed)

@@ -54,6 +54,8 @@ const char *upstream_trial_awaited(const struct upstream_trial *trial, bool *ret
 const struct upstream_set *upstream_trial_set(const struct upstream_trial *trial);
 /* Return whether the document would restart the upstream in service that has this name. */
 bool upstream_trial_restarts(const struct upstream_trial *trial, const char *name);
+/* Return a new array with the names of the added entries that this node would skip. */
+json_t *upstream_trial_skipped_additions(const struct upstream_trial *trial);
 
 /* Advance the set's trials, as part of upstream_set_tick(). now_ms is monotonic time. */
 void upstream_trials_tick(struct upstream_set *set, int64_t now_ms);

@@ -230,7 +230,8 @@ def test_restore(tmp_path):
         new_keys = key_file.read_text("ascii")
         node.shell("sh", "-c", f"echo {TOKEN} | erlmcp-admin secret set known")
         env = {"TOKEN": "${file:~/wiki.token}", "A": "${secret:known}", "B": "${secret:unknown}"}
-        lab.apply(node, {"wiki": server("~/runtime", **env)}, "--force")
+        printed = lab.apply(node, {"wiki": server("~/runtime", **env)}, "--force")
+        assert "server wiki: added, but this node cannot start it yet" in printed
         node.admin("backup", backup)
         node.stop()
         node.wipe()

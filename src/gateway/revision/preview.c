@@ -73,6 +73,7 @@ static void describe_servers(const struct gateway *gw, const struct upstream_tri
 {
 	const struct upstream_set *current = gw->config.upstreams;
 	const struct upstream_set *proposed = upstream_trial_set(trial);
+	json_auto_t *skipped = upstream_trial_skipped_additions(trial);
 
 	for (size_t i = 1; i < after->view.n; i++) {
 		const struct catalog_source *source = &after->view.sources[i];
@@ -80,6 +81,11 @@ static void describe_servers(const struct gateway *gw, const struct upstream_tri
 		if (!has_upstream(current, source->name))
 			buf_printf(ret, "server %s: added%s\n", source->name,
 			           knows_tools(source) ? "" : "; its tools are not known yet");
+	}
+	for (size_t i = 0; i < json_array_size(skipped); i++) {
+		buf_printf(ret, "server ");
+		printable_text(ret, json_string_value(json_array_get(skipped, i)));
+		buf_printf(ret, ": added, but this node cannot start it yet\n");
 	}
 	for (size_t i = 1; i < before->view.n; i++) {
 		const char *name = before->view.sources[i].name;
