@@ -844,7 +844,8 @@ int upstreams_show(struct cli *c, int argc, char **argv)
 		return restart_all_nodes(c, argv[1]);
 	if (n_names == 0)
 		return show_all_nodes(c, NULL, as_json);
-	if (n_names == 1 && strcmp(argv[0], "update") != 0)
+	if (n_names == 1 && strcmp(argv[0], "update") != 0 &&
+	    (as_json || strcmp(argv[0], "restart") != 0))
 		return show_all_nodes(c, argv[strcmp(argv[0], "--json") == 0 ? 1 : 0], as_json);
 	(void)fprintf(stderr, "usage: %s upstreams [UPSTREAM] [--json] | update|restart UPSTREAM\n",
 	              c->program);

@@ -185,6 +185,8 @@ ok "its table fits 80 columns" "$(awk 'length > 80 { bad = 1 } END { print bad +
 run "$bin/erlmcp-admin" cluster join
 expect "cluster join without a node prints its usage" 64 err "cluster join NODE"
 ok "the usage omits other subcommands" "$(grep -c "leave" "$home/err")"
+run "$bin/erlmcp-admin" upstreams restart
+expect "upstreams restart without a name prints its usage" 64 err "restart UPSTREAM"
 run "$bin/erlmcp-admin" cluster jion erlmcp@10.0.0.1
 expect "an unknown subcommand is reported" 64 err 'unknown command "cluster jion"'
 run "$bin/erlmcp-admin" cluster join nobody
