@@ -4,6 +4,7 @@ import datetime
 import glob
 import json
 import os
+import re
 
 import team
 from audit import Audited
@@ -116,6 +117,10 @@ def test_restart_replaced_disk_and_removal():
         check_loss_is_reported(lab, f"{third.name} has its records only since")
         text = await_account(lab, bob, lambda text: "Not all records" in text, "a warning")
         assert NO_FAILURES not in text
+        (node,) = [node for node in lab.report("usage")["nodes"] if node["incomplete"]]
+        since = datetime.datetime.fromisoformat(node["incomplete"].split()[-1].rstrip("Z"))
+        shown = re.search(r"from before (?:<time>)?([-\d]+ [:\d]+)", text)[1]
+        assert 0 <= (datetime.datetime.fromisoformat(shown) - since).total_seconds() < 1
         later = now()
         assert lab.usage("--since", later) == (True, 0)
         assert lab.report("calls", "--since", later)["missing"] == []
@@ -123,7 +128,7 @@ def test_restart_replaced_disk_and_removal():
         assert lab.report("calls", "--limit", "1")["missing"] == []
 
         third.stop()
-        first.admin("cluster", "leave", third.name)
+        assert "a member leaves" not in first.admin("cluster", "leave", third.name).stdout
         why = f"{third.name} left the cluster with its records"
         wait_until(lambda: why in str(lab.report("usage")["nodes"]), WAIT_TIMEOUT_S, why)
         assert lab.usage("--since", later) == (False, 1)

@@ -42,15 +42,21 @@ enum {
 	RECENT_MS = 60 * MINUTE_MS, /* a loss of older failures is not mentioned */
 };
 
-/* Append a label and a Unix time, as "2026-01-31 23:59 UTC". */
-static void put_time(struct buf *html, const char *label, int64_t unix_ms)
+/* Append a time in the form of the example, which ends with the minutes or the seconds. */
+static void put_time_like(struct buf *html, const char *label, int64_t unix_ms, const char *example)
 {
 	char text[TIMESTAMP_SIZE];
 
 	timestamp_format(unix_ms, text);
 	text[sizeof "2026-01-31" - 1] = ' ';
-	text[sizeof "2026-01-31T23:59" - 1] = '\0';
+	text[strlen(example)] = '\0';
 	html_printf(html, "%s<time>%s</time> UTC", label, text);
+}
+
+/* Append a label and a Unix time, as "2026-01-31 23:59 UTC". */
+static void put_time(struct buf *html, const char *label, int64_t unix_ms)
+{
+	put_time_like(html, label, unix_ms, "2026-01-31 23:59");
 }
 
 /* Append the URL of a path on the gateway, followed by an encoded name. */
@@ -764,7 +770,8 @@ static bool warn_of_missing_failures(struct buf *html, const struct account_view
 	if (failures->gap_before_ms <= frontend_wall_ms(view->gateway->frontend) - RECENT_MS)
 		return false;
 	html_printf(html, "<p class=\"warning\">");
-	put_time(html, "Not all records from before ", failures->gap_before_ms + MINUTE_MS - 1);
+	put_time_like(html, "Not all records from before ", failures->gap_before_ms + 999,
+	              "2026-01-31 23:59:59");
 	html_printf(html, " were kept, so some may be missing.</p>");
 	return true;
 }
