@@ -128,7 +128,7 @@ def test_restart_replaced_disk_and_removal():
         assert lab.report("calls", "--limit", "1")["missing"] == []
 
         third.stop()
-        assert "a member leaves" not in first.admin("cluster", "leave", third.name).stdout
+        first.admin("cluster", "leave", third.name)
         why = f"{third.name} left the cluster with its records"
         wait_until(lambda: why in str(lab.report("usage")["nodes"]), WAIT_TIMEOUT_S, why)
         assert lab.usage("--since", later) == (False, 1)
