@@ -11,9 +11,9 @@ ARG BASE_IMAGE=debian:trixie-slim
 
 FROM $BASE_IMAGE AS toolchain
 WORKDIR /source
-COPY tools/deps/ensure.sh tools/deps/install-packages.sh tools/deps/packages.txt tools/deps/packages-image.txt tools/deps/
+COPY tools/deps/ensure.sh tools/deps/install-packages.sh tools/deps/packages.txt tools/deps/packages-image.txt tools/deps/packages-clang.txt tools/deps/
 # A ZIP archive of the source may have lost the modes of its files.
-RUN chmod -R +x tools && tools/deps/ensure.sh tools/deps/packages.txt tools/deps/packages-image.txt
+RUN chmod -R +x tools && tools/deps/ensure.sh tools/deps/packages.txt tools/deps/packages-image.txt tools/deps/packages-clang.txt
 
 FROM toolchain AS build
 COPY tools/embed.py tools/
@@ -25,7 +25,7 @@ COPY meson.build meson_options.txt ./
 COPY doc/runbooks doc/runbooks
 COPY src src
 # -g1 keeps the line numbers for crash reports in this stage. The images get stripped copies.
-RUN meson setup -Ddebug=false -Dc_args=-g1 build/release && \
+RUN CC=clang-22 meson setup -Ddebug=false -Dc_args=-g1 build/release && \
 	ninja -C build/release src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl
 COPY . .
 RUN chmod -R +x tools && python3 tools/release/image.py build/release /layer.tar && \

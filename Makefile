@@ -1,7 +1,7 @@
 # Entry points for the Meson build. Each build directory has one purpose:
-#   build/release  the build to install              build/asan  gcc, AddressSanitizer and UBSan
+#   build/release  the build to install              build/asan  AddressSanitizer and UBSan
 #   build/clang    the second compiler               build/fuzz  clang with libFuzzer
-#   build/tsan     gcc, ThreadSanitizer              build/lint  runs the linters, compiles nothing
+#   build/tsan     ThreadSanitizer                   build/lint  runs the linters, compiles nothing
 #   build/demo     unoptimized, for `make run`      build/coverage  clang with counters
 #   build/checked  asan, with libraft's assertions   build/seeds  the optimized simulator, with them
 #
@@ -73,6 +73,7 @@ help-all: ## list all targets, including longer tests, drills, benchmarks and re
 
 deps: ## install missing packages for the build and the demo (Debian 12 and 13, root or sudo)
 	@tools/deps/ensure.sh tools/deps/packages.txt
+	@tools/compiler.sh --install tools/deps/packages-clang.txt
 ifdef CROSS_ROOT
 	@tools/deps/ensure.sh tools/deps/packages-$(ARCH).txt
 	@tools/deps/cross-root.sh $(ARCH) "$(CROSS_ROOT)"
@@ -81,13 +82,14 @@ endif
 
 deps-test: deps ## also install those for `make test` and `make check`
 	@tools/deps/ensure.sh tools/deps/packages-test.txt
+	@tools/compiler.sh --install tools/deps/packages-clang-test.txt
 	@tools/deps/node.sh
 
 deps-lint: deps ## also install those for `make lint` and `make format`
 	@tools/deps/ensure.sh tools/deps/packages-lint.txt
 
 deps-system: deps-test ## also install those for the system tests, fuzzing and model checking
-	@tools/deps/ensure.sh tools/deps/packages-system.txt
+	@tools/deps/ensure.sh tools/deps/packages-system.txt tools/deps/packages-clang.txt tools/deps/packages-clang-test.txt
 
 build: $(if $(CROSS_ROOT),deps) ## build build/release
 	@tools/build.sh release

@@ -30,17 +30,17 @@ tsan)
 	targets=("${programs[@]}" test/lab/erlmcp-events test/lab/freeze test/unit/lib/os/test_loop_thread)
 	;;
 clang)
-	export CC=clang
+	CC=clang-22
 	options=(-Dunit_tests=enabled -Dhold_points=true -Ddebug=false)
 	;;
 fuzz)
-	export CC=clang
+	CC=clang-22
 	options=(-Dfuzz=true '-Db_sanitize=address,undefined' -Db_lundef=false -Ddebug=false
 		'-Dc_args=-g1 -fsanitize=fuzzer-no-link' -Draft_assertions=true)
 	targets=(fuzzers)
 	;;
 coverage) # tools/coverage.sh explains the options
-	export CC=clang
+	CC=clang-22
 	profile="'-fprofile-instr-generate=$(realpath -m "$dir")/profiles/%c%m.profraw'"
 	options=(-Dunit_tests=enabled -Dhold_points=true -Dbuildtype=plain "-Dc_link_args=[$profile]"
 		"-Dc_args=[$profile, '-fcoverage-mapping', '-fprofile-update=atomic', '-mllvm', '-runtime-counter-relocation']")
@@ -54,16 +54,15 @@ esac
 [ "${2:-}" != --programs ] || targets=("${programs[@]}" lab-programs)
 [ -z "${CROSS_ROOT:-}" ] || options+=(--cross-file "$CROSS_ROOT/meson.ini")
 
-for tool in meson ninja "${CC:-cc}"; do
-	command -v "$tool" >/dev/null || {
+CC=$(CC=${CC:-} tools/compiler.sh) || exit 69
+export CC
+for tool in meson ninja "${CC##*ccache }"; do
+	command -v "${tool%% *}" >/dev/null || {
 		echo "build: $tool is not installed: make deps, or make deps-system for Clang (as root or with sudo)" >&2
 		exit 69
 	}
 done
-# Meson finds ccache by itself only when CC is not set.
-if [ "${CC:-}" = clang ] && command -v ccache >/dev/null; then
-	CC='ccache clang'
-fi
+compiler_version=$($CC --version)
 
 # Set the directory up, or give an existing one the current options.
 configure() {
@@ -91,7 +90,12 @@ show_progress() {
 	done
 }
 
+# Meson never changes the compiler of a directory.
+if [ -e "$dir/build.ninja" ] && [ "$(cat "$dir/compiler" 2>/dev/null)" != "$compiler_version" ]; then
+	rm -rf "$dir"
+fi
 mkdir -p "$dir"
+echo "$compiler_version" >"$dir/compiler"
 case ${options[*]} in
 *raft_assertions*) tools/deps/static-libraries.sh --raft-source ;;
 *) tools/deps/static-libraries.sh ;;

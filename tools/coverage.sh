@@ -50,15 +50,15 @@ fi
 
 echo "coverage: writing the report"
 # A process that is killed while it creates its file leaves an invalid one, which only causes a warning.
-llvm-profdata merge --sparse --failure-mode=all --output="$dir/merged.profdata" "$dir/profiles"
+llvm-profdata-22 merge --sparse --failure-mode=all --output="$dir/merged.profdata" "$dir/profiles"
 programs=("$dir/src/cmd/erlmcp")
 for target in $(ninja -C "$dir" -t targets rule c_LINKER); do
 	[ ! -e "$dir/$target" ] || programs+=("--object=$dir/$target") # some are built only on request
 done
-# The recorded file names contain "..", which LLVM 14 resolves only when it maps paths.
+# The recorded file names contain "..", which LLVM resolves only when it maps paths.
 inputs=(--instr-profile="$dir/merged.profdata" "--path-equivalence=/,/" "${programs[@]}" "$(pwd -P)/src")
-llvm-cov show --format=html --show-branches=count --output-dir="$dir/html" "${inputs[@]}"
-llvm-cov export --summary-only "${inputs[@]}" | summarize
+llvm-cov-22 show --format=html --show-branches=count --output-dir="$dir/html" "${inputs[@]}"
+llvm-cov-22 export --summary-only "${inputs[@]}" | summarize
 echo "coverage: the report is $dir/html/index.html"
 [ "$status" = 0 ] || echo "coverage: some tests failed, so the report may lack what they reach" >&2
 exit "$status"

@@ -1,4 +1,7 @@
-"""Embed files in a C table (src/node/feature/dashboard/web.h): embed.py OUTPUT FILE..."""
+"""Embed files in a C table (src/node/feature/dashboard/web.h): embed.py OUTPUT FILE...
+
+C23's #embed would do, but Debian's ccache does not notice when an embedded file changes.
+"""
 
 import os
 import sys

@@ -142,6 +142,7 @@ class Workspace:
         update_copy(self.tree)
         if not (self.build / "build.ninja").exists():
             libraries = ROOT / os.environ.get("BUILD", "build")
+            compiler = subprocess.check_output([ROOT / "tools/compiler.sh"], text=True).strip()
             subprocess.run(
                 [
                     "meson",
@@ -152,6 +153,7 @@ class Workspace:
                     f"-Dlibraries_dir={libraries}",
                 ],
                 check=True,
+                env={**os.environ, "CC": compiler},
                 stdout=subprocess.DEVNULL,
             )
         for target in targets:

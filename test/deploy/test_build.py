@@ -61,7 +61,8 @@ class Checkout:
     def build_epmd(self):
         """Build the smallest program, unoptimized to save time, and return its digest."""
         self.run(
-            "meson", "setup", "-Doptimization=0", f"-Dlibraries_dir={BUILD.parent}", "build/release"
+            *("env", f"CC={self.run('tools/compiler.sh')}", "meson", "setup", "-Doptimization=0"),
+            *(f"-Dlibraries_dir={BUILD.parent}", "build/release"),
         )
         self.run("ninja", "-j1", "-C", "build/release", "src/cmd/epmd")
         return self.digest("build/release/src/cmd/epmd")

@@ -49,7 +49,7 @@ print_cross_file() {
 		root = '$root'
 		libraries = root / 'usr/lib/$triplet'
 		[binaries]
-		c = [$(! command -v ccache >/dev/null || echo "'ccache', ")'$triplet-gcc', '--sysroot=' + root, '-B' + libraries]
+		c = [$(! command -v ccache >/dev/null || echo "'ccache', ")'clang-22', '--target=$triplet', '--gcc-toolchain=/usr', '--sysroot=' + root, '-B' + libraries]
 		ar = '$triplet-ar'
 		strip = '$triplet-strip'
 		pkg-config = 'pkg-config'

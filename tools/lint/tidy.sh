@@ -5,6 +5,6 @@
 set -eu
 build=$(realpath "$1")
 cd "$(dirname "$0")/../.."
-clang-tidy --version
+clang-tidy-22 --version
 tools/lint/new-files.sh '*.c' | xargs --no-run-if-empty -P "${JOBS:-2}" -n 1 \
-	clang-tidy --quiet -p "$build" --extra-arg=-Wno-unknown-warning-option
+	clang-tidy-22 --quiet -p "$build" --extra-arg=-Wno-unknown-warning-option

@@ -134,7 +134,8 @@ def step_environment(step, commit):
     build = environment.setdefault("BUILD", "build")
     environment.setdefault("JOBS", "2")
     return environment | {
-        "PATH": f"/usr/bin:{os.environ['PATH']}",  # Debian's Python, not that of a version manager
+        # The system's programs, not those of a version manager.
+        "PATH": f"/usr/local/bin:/usr/bin:{os.environ['PATH']}",
         "LANG": "C.UTF-8",
         "LAB_BUILD": f"{build}/release",
         "LAB_NO_SKIPS": "1",
