@@ -8,7 +8,6 @@
 #ifndef SIM_WORLD_H
 #define SIM_WORLD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

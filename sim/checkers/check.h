@@ -6,7 +6,6 @@
 #ifndef SIM_CHECKERS_CHECK_H
 #define SIM_CHECKERS_CHECK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -4,7 +4,6 @@
 #ifndef SIM_ENVIRONMENT_CHUNKS_H
 #define SIM_ENVIRONMENT_CHUNKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/prng.h"

@@ -10,7 +10,6 @@
 #ifndef LIN_HISTORY_H
 #define LIN_HISTORY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

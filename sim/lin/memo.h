@@ -2,7 +2,6 @@
 #ifndef LIN_MEMO_H
 #define LIN_MEMO_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef LIN_SEARCH_H
 #define LIN_SEARCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef SIM_WORKLOADS_OP_H
 #define SIM_WORKLOADS_OP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "replication/store/command.h"

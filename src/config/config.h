@@ -11,7 +11,6 @@
 #ifndef CONFIG_CONFIG_H
 #define CONFIG_CONFIG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -118,7 +117,7 @@ struct node_config {
 	const char *default_state; /* --state option (borrowed from argv), or NULL */
 
 	/* The structs of the registered sections; see config_register(). */
-	_Alignas(max_align_t) unsigned char sections[CONFIG_SECTION_BYTES];
+	alignas(max_align_t) unsigned char sections[CONFIG_SECTION_BYTES];
 };
 
 /* The type of a setting, which determines its syntax and the C type of its field in struct

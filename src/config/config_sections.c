@@ -13,7 +13,7 @@ static size_t n_sections;
 
 void config_register(const struct config_section *section)
 {
-	const size_t alignment = _Alignof(max_align_t);
+	const size_t alignment = alignof(max_align_t);
 	const size_t offset = offsets[n_sections];
 
 	assert(n_sections < SECTIONS_MAX && offset + section->size <= CONFIG_SECTION_BYTES);

@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <ctype.h>
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -53,7 +54,7 @@ static bool parse_with_unit(const char *text, const struct unit *units, int64_t 
 		return false;
 	for (; units->name != NULL; units++) {
 		if (strcmp(end, units->name) == 0)
-			return !__builtin_mul_overflow((int64_t)v, units->factor, ret);
+			return !ckd_mul(ret, (int64_t)v, units->factor);
 	}
 	return false;
 }

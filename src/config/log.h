@@ -14,7 +14,6 @@
 #ifndef CONFIG_LOG_H
 #define CONFIG_LOG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <time.h>

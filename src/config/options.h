@@ -2,7 +2,6 @@
 #ifndef CONFIG_OPTIONS_H
 #define CONFIG_OPTIONS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct buf;

@@ -8,7 +8,6 @@
 #ifndef CONFIG_VMARGS_H
 #define CONFIG_VMARGS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/arena.h"

@@ -3,8 +3,6 @@
 #ifndef CONFIG_WEAK_COOKIE_H
 #define CONFIG_WEAK_COOKIE_H
 
-#include <stdbool.h>
-
 struct node_config;
 
 /* A finding. Its texts do not quote the cookie, and its pointers are static. */

@@ -10,8 +10,6 @@
 #ifndef MCP_AMBIGUITY_H
 #define MCP_AMBIGUITY_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* Size of an error message buffer, including the NUL. */

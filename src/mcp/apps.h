@@ -3,8 +3,6 @@
 #ifndef MCP_APPS_H
 #define MCP_APPS_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* Return whether uri has the scheme of pages. */

@@ -14,8 +14,6 @@
 #ifndef MCP_CAPABILITIES_H
 #define MCP_CAPABILITIES_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 enum { CAPABILITIES_LINKS_MAX = 16 /* elicitations of one error that are examined */ };

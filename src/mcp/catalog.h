@@ -4,7 +4,6 @@
 #ifndef MCP_CATALOG_H
 #define MCP_CATALOG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

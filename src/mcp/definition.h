@@ -6,8 +6,6 @@
 #ifndef MCP_DEFINITION_H
 #define MCP_DEFINITION_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* Return the member that identifies a definition, such as "name" or "uri", borrowed from it.

@@ -4,8 +4,6 @@
 #ifndef MCP_EFFECT_H
 #define MCP_EFFECT_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 /* The HTTP header in which a node sends the effect_name() that an error's text describes. */

@@ -3,8 +3,6 @@
 #ifndef MCP_HEADERS_H
 #define MCP_HEADERS_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "mcp/jsonrpc.h"

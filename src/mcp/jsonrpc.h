@@ -8,7 +8,6 @@
 #ifndef MCP_JSONRPC_H
 #define MCP_JSONRPC_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

@@ -10,8 +10,6 @@
 #ifndef MCP_NOTE_H
 #define MCP_NOTE_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* The member of structuredContent that holds a note, as a string. */

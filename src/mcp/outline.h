@@ -6,7 +6,6 @@
 #ifndef MCP_OUTLINE_H
 #define MCP_OUTLINE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,8 +7,6 @@
 #ifndef MCP_PARAMS_H
 #define MCP_PARAMS_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* Return new params for the upstream, or NULL if there is neither a name nor a URI. params is

@@ -9,7 +9,6 @@
 #ifndef MCP_PAYLOAD_H
 #define MCP_PAYLOAD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

@@ -2,7 +2,6 @@
 #ifndef MCP_PROTOCOL_H
 #define MCP_PROTOCOL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/cursor.h"

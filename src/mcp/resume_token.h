@@ -4,7 +4,6 @@
 #ifndef MCP_RESUME_TOKEN_H
 #define MCP_RESUME_TOKEN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Sizes in bytes of a resume token's HMAC key, session ID and text form. */

@@ -7,8 +7,6 @@
 #ifndef MCP_SCHEMA_H
 #define MCP_SCHEMA_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 

@@ -6,7 +6,6 @@
 #ifndef MCP_SCHEMA_ANALYSIS_H
 #define MCP_SCHEMA_ANALYSIS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/json.h"

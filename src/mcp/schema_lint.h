@@ -2,8 +2,6 @@
 #ifndef MCP_SCHEMA_LINT_H
 #define MCP_SCHEMA_LINT_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "mcp/schema.h"
 

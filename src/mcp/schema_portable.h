@@ -3,8 +3,6 @@
 #ifndef MCP_SCHEMA_PORTABLE_H
 #define MCP_SCHEMA_PORTABLE_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* Return true if each keyword of schema has a value of the right type, each $ref is a JSON Pointer

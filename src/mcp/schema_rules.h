@@ -3,7 +3,6 @@
 #ifndef MCP_SCHEMA_RULES_H
 #define MCP_SCHEMA_RULES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/json.h"

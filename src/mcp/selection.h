@@ -8,8 +8,6 @@
 #ifndef MCP_SELECTION_H
 #define MCP_SELECTION_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "mcp/catalog.h"
 

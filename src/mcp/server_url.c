@@ -5,7 +5,7 @@
 
 #include "lib/base/url.h"
 
-_Static_assert((int)URL_SIZE <= (int)SERVER_URL_MAX, "every valid URL fits");
+static_assert((int)URL_SIZE <= (int)SERVER_URL_MAX, "every valid URL fits");
 
 static bool is_valid_url_text(const char *text)
 {

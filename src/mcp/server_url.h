@@ -2,7 +2,6 @@
 #ifndef MCP_SERVER_URL_H
 #define MCP_SERVER_URL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Buffer size for the URL of an MCP server, including the NUL. */

@@ -12,7 +12,6 @@
 #ifndef MCP_SSE_H
 #define MCP_SSE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,8 +4,6 @@
 #ifndef MCP_SSE_PARSER_H
 #define MCP_SSE_PARSER_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 /* Limits on the id, retry and data fields of a received server-sent event. */

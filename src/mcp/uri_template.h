@@ -2,7 +2,6 @@
 #ifndef MCP_URI_TEMPLATE_H
 #define MCP_URI_TEMPLATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Bytes in a URI that can match. RFC 9110, 4.1 recommends supporting at least 8,000. */

@@ -2,8 +2,6 @@
 #ifndef NODE_CHANGES_H
 #define NODE_CHANGES_H
 
-#include <stdbool.h>
-
 struct api_call;
 struct node;
 struct node_config;

@@ -27,8 +27,8 @@
 #include "upstream/provider/jsonc.h"
 #include "upstream/signed_identity.h"
 
-_Static_assert((int)TLS_ERROR_MAX <= (int)CONFIG_MESSAGE_MAX,
-               "loaders write their messages to buffers of this size");
+static_assert((int)TLS_ERROR_MAX <= (int)CONFIG_MESSAGE_MAX,
+              "loaders write their messages to buffers of this size");
 
 /* --- Settings -------------------------------------------------------------------------------- */
 

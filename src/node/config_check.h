@@ -3,8 +3,6 @@
 #ifndef NODE_CONFIG_CHECK_H
 #define NODE_CONFIG_CHECK_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 

@@ -3,8 +3,6 @@
 #ifndef NODE_DIAGNOSTICS_H
 #define NODE_DIAGNOSTICS_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 struct log;

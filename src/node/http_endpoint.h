@@ -3,8 +3,6 @@
 #ifndef NODE_HTTP_ENDPOINT_H
 #define NODE_HTTP_ENDPOINT_H
 
-#include <stdbool.h>
-
 struct node;
 
 /* Start the features and the HTTP server, unless http_port is 0. Logs an error and returns false on

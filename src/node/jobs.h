@@ -6,7 +6,6 @@
 #ifndef NODE_JOBS_H
 #define NODE_JOBS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "erlang/eval/eval.h"

@@ -2,8 +2,6 @@
 #ifndef NODE_NODE_H
 #define NODE_NODE_H
 
-#include <stdbool.h>
-
 struct node_config;
 struct log;
 

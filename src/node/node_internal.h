@@ -194,7 +194,7 @@ void node_stop_within(struct node *n, int64_t wait_us, const char *reason);
 
 /* Exit with EXIT_DISK without returning to the event loop, because a write failed while the storage
  * was closing. This is as safe as a crash: nothing has been acknowledged since the close began. */
-_Noreturn void node_abandon_storage(void);
+[[noreturn]] void node_abandon_storage(void);
 
 /* Start draining without stopping, with a new deadline, or return to normal operation if draining
  * is false. Returns false, and does nothing, if the node is starting or stopping. */

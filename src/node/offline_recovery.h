@@ -21,7 +21,6 @@
 #ifndef NODE_OFFLINE_RECOVERY_H
 #define NODE_OFFLINE_RECOVERY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

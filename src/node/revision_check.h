@@ -2,7 +2,6 @@
 #ifndef NODE_REVISION_CHECK_H
 #define NODE_REVISION_CHECK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

@@ -2,8 +2,6 @@
 #ifndef NODE_SANDBOX_OPTIONS_H
 #define NODE_SANDBOX_OPTIONS_H
 
-#include <stdbool.h>
-
 #include "config/config.h"
 #include "upstream/upstream.h"
 

@@ -9,7 +9,6 @@
 #ifndef UPSTREAM_CATALOG_H
 #define UPSTREAM_CATALOG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

@@ -2,7 +2,6 @@
 #ifndef UPSTREAM_CHECK_H
 #define UPSTREAM_CHECK_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "lib/base/error_list.h"

@@ -3,8 +3,6 @@
 #ifndef UPSTREAM_DOCUMENT_H
 #define UPSTREAM_DOCUMENT_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "upstream/core/options.h"

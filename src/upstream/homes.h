@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_HOMES_H
 #define UPSTREAM_HOMES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/status.h"

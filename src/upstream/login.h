@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_LOGIN_H
 #define UPSTREAM_LOGIN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "upstream/auth/credentials.h"

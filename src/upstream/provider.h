@@ -3,8 +3,6 @@
 #ifndef UPSTREAM_PROVIDER_H
 #define UPSTREAM_PROVIDER_H
 
-#include <stdbool.h>
-
 struct affinity_key;
 struct provider;
 struct upstream;

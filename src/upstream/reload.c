@@ -27,11 +27,11 @@
 #include "upstream/provider.h"
 #include "upstream/repair.h"
 
-#define SWAP(one, other)                      \
-	do {                                  \
-		__typeof__(one) kept = (one); \
-		(one) = (other);              \
-		(other) = kept;               \
+#define SWAP(one, other)                  \
+	do {                              \
+		typeof(one) kept = (one); \
+		(one) = (other);          \
+		(other) = kept;           \
 	} while (0)
 
 /* Intervals between attempts to read entries whose files were not responding. */

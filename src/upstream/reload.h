@@ -4,8 +4,6 @@
 #ifndef UPSTREAM_RELOAD_H
 #define UPSTREAM_RELOAD_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/status.h"
 #include "upstream/core/options.h"

@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_SIGNED_IDENTITY_H
 #define UPSTREAM_SIGNED_IDENTITY_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "upstream/core/identity_token.h"
 

@@ -10,7 +10,6 @@
 #ifndef UPSTREAM_TRIAL_H
 #define UPSTREAM_TRIAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_WITHDRAWAL_H
 #define UPSTREAM_WITHDRAWAL_H
 
-#include <stdbool.h>
-
 #include "mcp/catalog.h"
 
 struct upstream_set;

@@ -3,7 +3,6 @@
 #ifndef SUPPORT_DISK_NODE_H
 #define SUPPORT_DISK_NODE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <uv.h>

@@ -3,7 +3,6 @@
 #ifndef SUPPORT_RAFT_CLUSTER_H
 #define SUPPORT_RAFT_CLUSTER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/prng.h"

@@ -35,7 +35,7 @@ struct test_fixture {
 
 /* Report that this host cannot run the program's tests, and exit. Call it in BEFORE_ALL_TESTS().
  * Some versions of cmocka report their own skip() as a failure. */
-_Noreturn void skip_all_tests(const char *reason);
+[[noreturn]] void skip_all_tests(const char *reason);
 
 /* The rest is for the macros above. A file need not define the weak symbols. */
 extern const struct test_fixture file_fixture __attribute__((weak));

@@ -9,8 +9,6 @@
 #ifndef AUTH_AUTHORIZATION_SERVER_CLIENT_H
 #define AUTH_AUTHORIZATION_SERVER_CLIENT_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 

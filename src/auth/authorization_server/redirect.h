@@ -4,8 +4,6 @@
 #ifndef AUTH_AUTHORIZATION_SERVER_REDIRECT_H
 #define AUTH_AUTHORIZATION_SERVER_REDIRECT_H
 
-#include <stdbool.h>
-
 enum { CLIENT_URL_SIZE = 512 }; /* buffer size for a redirect URI or a document's URL */
 
 /* Return whether uri is a well-formed http URL of localhost, 127.0.0.1 or [::1]. */

@@ -7,7 +7,6 @@
 #ifndef AUTH_AUTHORIZATION_SERVER_TOKEN_H
 #define AUTH_AUTHORIZATION_SERVER_TOKEN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,8 +3,6 @@
 #ifndef AUTH_IDENTITY_ALLOW_LIST_H
 #define AUTH_IDENTITY_ALLOW_LIST_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* Return a new array of the comma-separated items of text. */

@@ -2,8 +2,6 @@
 #ifndef AUTH_IDENTITY_CALLER_H
 #define AUTH_IDENTITY_CALLER_H
 
-#include <stdbool.h>
-
 #include "auth/identity/user.h"
 #include "lib/base/json.h"
 

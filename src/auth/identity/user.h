@@ -8,7 +8,6 @@
 #ifndef AUTH_IDENTITY_USER_H
 #define AUTH_IDENTITY_USER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

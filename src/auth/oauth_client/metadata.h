@@ -13,8 +13,6 @@
 #ifndef AUTH_OAUTH_CLIENT_METADATA_H
 #define AUTH_OAUTH_CLIENT_METADATA_H
 
-#include <stdbool.h>
-
 #include "lib/base/cursor.h"
 #include "lib/base/json.h"
 #include "mcp/server_url.h"

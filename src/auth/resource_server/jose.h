@@ -3,7 +3,6 @@
 #ifndef AUTH_RESOURCE_SERVER_JOSE_H
 #define AUTH_RESOURCE_SERVER_JOSE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/cursor.h"

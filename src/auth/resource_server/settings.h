@@ -2,7 +2,6 @@
 #ifndef AUTH_RESOURCE_SERVER_SETTINGS_H
 #define AUTH_RESOURCE_SERVER_SETTINGS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

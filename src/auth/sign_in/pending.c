@@ -7,8 +7,8 @@
 
 enum { HEADER_SIZE = 8 + 1 + sizeof(struct sign_in_secrets) }; /* expiry, for_client, secrets */
 
-_Static_assert(KEYRING_SEALED_LEN(HEADER_SIZE + SIGN_IN_DATA_MAX) <= COOKIE_VALUE_MAX,
-               "a pending sign-in must fit in a cookie");
+static_assert(KEYRING_SEALED_LEN(HEADER_SIZE + SIGN_IN_DATA_MAX) <= COOKIE_VALUE_MAX,
+              "a pending sign-in must fit in a cookie");
 
 static bool generate_secret(char ret[OIDC_SECRET_SIZE])
 {

@@ -2,7 +2,6 @@
 #ifndef AUTH_UPSTREAM_OAUTH_CHALLENGE_H
 #define AUTH_UPSTREAM_OAUTH_CHALLENGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { CHALLENGE_SIZE = 8192 }; /* of a header with its NUL, and thus of any of its parameters */

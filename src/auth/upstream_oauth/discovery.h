@@ -8,8 +8,6 @@
 #ifndef AUTH_UPSTREAM_OAUTH_DISCOVERY_H
 #define AUTH_UPSTREAM_OAUTH_DISCOVERY_H
 
-#include <stdbool.h>
-
 #include "auth/oauth_client/metadata.h"
 #include "auth/upstream_oauth/challenge.h"
 #include "lib/base/json.h"

@@ -3,7 +3,6 @@
 #ifndef AUTH_UPSTREAM_OAUTH_GRANT_H
 #define AUTH_UPSTREAM_OAUTH_GRANT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "auth/oauth_client/token_request.h"

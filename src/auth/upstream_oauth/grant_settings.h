@@ -5,8 +5,6 @@
 #ifndef AUTH_UPSTREAM_OAUTH_GRANT_SETTINGS_H
 #define AUTH_UPSTREAM_OAUTH_GRANT_SETTINGS_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* The member of a grant that holds the result of grant_settings_new(). */

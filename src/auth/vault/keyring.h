@@ -7,8 +7,6 @@
 #ifndef AUTH_VAULT_KEYRING_H
 #define AUTH_VAULT_KEYRING_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 enum {

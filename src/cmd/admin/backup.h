@@ -2,8 +2,6 @@
 #ifndef CMD_ADMIN_BACKUP_H
 #define CMD_ADMIN_BACKUP_H
 
-#include <stdbool.h>
-
 struct archive_header;
 struct cli;
 struct store;

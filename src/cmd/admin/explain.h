@@ -2,8 +2,6 @@
 #ifndef CMD_ADMIN_EXPLAIN_H
 #define CMD_ADMIN_EXPLAIN_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 struct cli;

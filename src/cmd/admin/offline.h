@@ -3,7 +3,6 @@
 #ifndef CMD_ADMIN_OFFLINE_H
 #define CMD_ADMIN_OFFLINE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,8 +3,6 @@
 #ifndef CMD_ADMIN_UPSTREAMS_H
 #define CMD_ADMIN_UPSTREAMS_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 

@@ -3,7 +3,6 @@
 #ifndef CMD_ERL_BUILTINS_H
 #define CMD_ERL_BUILTINS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "erlang/eval/eval.h"

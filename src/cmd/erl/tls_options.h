@@ -4,8 +4,6 @@
 #ifndef CMD_ERL_TLS_OPTIONS_H
 #define CMD_ERL_TLS_OPTIONS_H
 
-#include <stdbool.h>
-
 #include "config/limits.h"
 
 /* Paths of the client's PEM files; "" if not given. */

@@ -9,7 +9,6 @@
 #ifndef CMD_ERLMCP_LOCAL_CLUSTER_H
 #define CMD_ERLMCP_LOCAL_CLUSTER_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "lib/base/address.h"

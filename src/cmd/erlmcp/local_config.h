@@ -2,8 +2,6 @@
 #ifndef CMD_ERLMCP_LOCAL_CONFIG_H
 #define CMD_ERLMCP_LOCAL_CONFIG_H
 
-#include <stdbool.h>
-
 struct cli;
 struct local_cluster;
 struct local_cluster_config;

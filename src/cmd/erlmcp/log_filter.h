@@ -4,7 +4,6 @@
 #ifndef CMD_ERLMCP_LOG_FILTER_H
 #define CMD_ERLMCP_LOG_FILTER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum {

@@ -2,8 +2,6 @@
 #ifndef CMD_ERLMCP_MAIN_H
 #define CMD_ERLMCP_MAIN_H
 
-#include <stdbool.h>
-
 struct cli;
 
 /* Run a node in this process using the already loaded c->config. Blocks until the node stops and

@@ -1,6 +1,5 @@
 #include "cmd/erlmcp/serve_nodes.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/types.h>

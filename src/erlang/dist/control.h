@@ -3,7 +3,6 @@
 #ifndef ERLANG_DIST_CONTROL_H
 #define ERLANG_DIST_CONTROL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

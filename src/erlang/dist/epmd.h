@@ -9,7 +9,6 @@
 #ifndef ERLANG_DIST_EPMD_H
 #define ERLANG_DIST_EPMD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

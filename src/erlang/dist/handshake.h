@@ -22,7 +22,6 @@
 #ifndef ERLANG_DIST_HANDSHAKE_H
 #define ERLANG_DIST_HANDSHAKE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -14,7 +14,6 @@
 #ifndef ERLANG_DIST_LINK_IN_H
 #define ERLANG_DIST_LINK_IN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef ERLANG_DIST_LINK_OUT_H
 #define ERLANG_DIST_LINK_OUT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef ERLANG_DIST_SEND_WINDOW_H
 #define ERLANG_DIST_SEND_WINDOW_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -15,7 +15,6 @@
 #ifndef ERLANG_DIST_SERVICES_H
 #define ERLANG_DIST_SERVICES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

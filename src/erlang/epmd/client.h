@@ -3,7 +3,6 @@
 #ifndef ERLANG_EPMD_CLIENT_H
 #define ERLANG_EPMD_CLIENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef ERLANG_EPMD_SERVER_H
 #define ERLANG_EPMD_SERVER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "erlang/dist/epmd.h"

@@ -1,4 +1,5 @@
 /* Built-in functions of the Erlang lists module. */
+#include <stdckdint.h>
 #include <stdlib.h>
 
 #include "erlang/eval/builtins.h"
@@ -20,7 +21,7 @@ BUILTIN(lists_seq)
 
 	if (!get_small_int(args[0], &first) || !get_small_int(args[1], &last))
 		return function_clause(m);
-	if (__builtin_sub_overflow(last, first, &span) || span >= TERM_WEIGHT_MAX)
+	if (ckd_sub(&span, last, first) || span >= TERM_WEIGHT_MAX)
 		return machine_raise_limit(m, "a list is too long");
 	if (span < -1)
 		return function_clause(m);

@@ -23,7 +23,6 @@
 #ifndef ERLANG_EVAL_EVAL_H
 #define ERLANG_EVAL_EVAL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

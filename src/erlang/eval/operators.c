@@ -1,6 +1,7 @@
 /* Arithmetic, comparison, boolean and list operators. */
 #include <assert.h>
 #include <math.h>
+#include <stdckdint.h>
 
 #include "erlang/eval/limits.h"
 #include "erlang/eval/machine.h"
@@ -15,11 +16,11 @@ static bool integer_op_overflows(enum ast_op op, int64_t x, int64_t y, int64_t *
 {
 	switch (op) {
 	case OP_PLUS:
-		return __builtin_add_overflow(x, y, ret);
+		return ckd_add(ret, x, y);
 	case OP_MINUS:
-		return __builtin_sub_overflow(x, y, ret);
+		return ckd_sub(ret, x, y);
 	case OP_TIMES:
-		return __builtin_mul_overflow(x, y, ret);
+		return ckd_mul(ret, x, y);
 	case OP_DIV:
 		if (x == INT64_MIN && y == -1)
 			return true;

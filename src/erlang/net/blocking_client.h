@@ -6,7 +6,6 @@
 #ifndef ERLANG_NET_BLOCKING_CLIENT_H
 #define ERLANG_NET_BLOCKING_CLIENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "erlang/net/net.h"

@@ -12,7 +12,6 @@
 #ifndef ERLANG_TERM_TERM_H
 #define ERLANG_TERM_TERM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

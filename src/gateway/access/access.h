@@ -3,7 +3,6 @@
 #ifndef GATEWAY_ACCESS_ACCESS_H
 #define GATEWAY_ACCESS_ACCESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

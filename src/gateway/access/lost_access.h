@@ -18,8 +18,6 @@
 #ifndef GATEWAY_ACCESS_LOST_ACCESS_H
 #define GATEWAY_ACCESS_LOST_ACCESS_H
 
-#include <stdbool.h>
-
 struct caller;
 struct gateway;
 

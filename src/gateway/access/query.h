@@ -3,8 +3,6 @@
 #ifndef GATEWAY_ACCESS_QUERY_H
 #define GATEWAY_ACCESS_QUERY_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 struct gateway;

@@ -10,7 +10,6 @@
 #ifndef GATEWAY_ACCESS_RULE_FIT_H
 #define GATEWAY_ACCESS_RULE_FIT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/json.h"

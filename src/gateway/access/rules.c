@@ -36,7 +36,7 @@ enum { INEFFECTIVE_WORK_MAX = 4 * RULE_FIT_WORK_MAX };
 
 enum { VIOLATIONS_TEXT_MAX = 1024 }; /* a denial that is this long names no further constraints */
 
-_Static_assert((int)AMBIGUITY_REASON_MAX <= (int)SCHEMA_REASON_MAX, "one buffer holds either");
+static_assert((int)AMBIGUITY_REASON_MAX <= (int)SCHEMA_REASON_MAX, "one buffer holds either");
 
 enum rule_key {
 	KEY_NAME,

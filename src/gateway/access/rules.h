@@ -4,7 +4,6 @@
 #ifndef GATEWAY_ACCESS_RULES_H
 #define GATEWAY_ACCESS_RULES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/error_list.h"

@@ -13,7 +13,6 @@
 #define GATEWAY_ACCESS_TOOL_CHECK_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/json.h"

@@ -7,7 +7,6 @@
 #ifndef GATEWAY_AUDIT_AUDIT_H
 #define GATEWAY_AUDIT_AUDIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/address_range.h"

@@ -2,7 +2,6 @@
 #ifndef GATEWAY_AUDIT_CLIENT_H
 #define GATEWAY_AUDIT_CLIENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/core/state.h"

@@ -21,8 +21,6 @@
 #ifndef GATEWAY_AUDIT_WRITE_AHEAD_H
 #define GATEWAY_AUDIT_WRITE_AHEAD_H
 
-#include <stdbool.h>
-
 struct audit_entry;
 struct audit_log;
 struct call_record;

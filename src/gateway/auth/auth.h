@@ -13,7 +13,6 @@
 #ifndef GATEWAY_AUTH_AUTH_H
 #define GATEWAY_AUTH_AUTH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "auth/identity/api_key.h"

@@ -42,7 +42,7 @@ static void derive_gateway_id(struct gateway *gw)
 	json_auto_t *label = json_pack("[s]", GATEWAY_IDS_KEY);
 	const uint64_t digest = gateway_json_digest(gw, label);
 
-	_Static_assert(GATEWAY_ID_LENGTH == 2 * sizeof digest, "an ID is a digest in hexadecimal");
+	static_assert(GATEWAY_ID_LENGTH == 2 * sizeof digest, "an ID is a digest in hexadecimal");
 	if (gw->digest_key_known)
 		hex_encode((const uint8_t *)&digest, sizeof digest,
 		           gw->digest_key_loader->gateway_id);

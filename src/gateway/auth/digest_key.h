@@ -12,7 +12,6 @@
 #ifndef GATEWAY_AUTH_DIGEST_KEY_H
 #define GATEWAY_AUTH_DIGEST_KEY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/status.h"

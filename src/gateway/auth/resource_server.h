@@ -4,7 +4,6 @@
 #ifndef GATEWAY_AUTH_RESOURCE_SERVER_H
 #define GATEWAY_AUTH_RESOURCE_SERVER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/auth/auth.h"

@@ -3,7 +3,6 @@
 #ifndef GATEWAY_CALL_BACKLOG_H
 #define GATEWAY_CALL_BACKLOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

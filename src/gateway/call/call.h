@@ -15,7 +15,6 @@
 #ifndef GATEWAY_CALL_CALL_H
 #define GATEWAY_CALL_CALL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #ifndef GATEWAY_CALL_CALLS_H
 #define GATEWAY_CALL_CALLS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -35,7 +35,6 @@
 #ifndef GATEWAY_CALL_FORWARDED_H
 #define GATEWAY_CALL_FORWARDED_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/frontend/peer_message.h"

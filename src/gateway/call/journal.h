@@ -37,7 +37,6 @@
 #ifndef GATEWAY_CALL_JOURNAL_H
 #define GATEWAY_CALL_JOURNAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

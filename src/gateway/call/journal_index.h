@@ -2,7 +2,6 @@
 #ifndef GATEWAY_CALL_JOURNAL_INDEX_H
 #define GATEWAY_CALL_JOURNAL_INDEX_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "replication/replica/ipc.h"

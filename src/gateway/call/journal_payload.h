@@ -3,8 +3,6 @@
 #ifndef GATEWAY_CALL_JOURNAL_PAYLOAD_H
 #define GATEWAY_CALL_JOURNAL_PAYLOAD_H
 
-#include <stdbool.h>
-
 #include "gateway/call/journal.h"
 
 struct gateway;

@@ -3,7 +3,6 @@
 #ifndef GATEWAY_CALL_RESULT_CACHE_H
 #define GATEWAY_CALL_RESULT_CACHE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

@@ -3,7 +3,6 @@
 #ifndef GATEWAY_CALL_SUBSCRIBER_H
 #define GATEWAY_CALL_SUBSCRIBER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/core/session.h"

@@ -9,7 +9,6 @@
 #ifndef GATEWAY_CALL_TASK_H
 #define GATEWAY_CALL_TASK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

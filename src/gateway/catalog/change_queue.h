@@ -5,7 +5,6 @@
 #ifndef GATEWAY_CATALOG_CHANGE_QUEUE_H
 #define GATEWAY_CATALOG_CHANGE_QUEUE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

@@ -12,7 +12,6 @@
 #ifndef GATEWAY_CATALOG_CHANGES_H
 #define GATEWAY_CATALOG_CHANGES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

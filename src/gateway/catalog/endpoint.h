@@ -5,8 +5,6 @@
 #ifndef GATEWAY_CATALOG_ENDPOINT_H
 #define GATEWAY_CATALOG_ENDPOINT_H
 
-#include <stdbool.h>
-
 #include "replication/store/store.h"
 #include "upstream/upstream.h"
 

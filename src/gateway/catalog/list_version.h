@@ -17,7 +17,6 @@
 #ifndef GATEWAY_CATALOG_LIST_VERSION_H
 #define GATEWAY_CATALOG_LIST_VERSION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct caller;

@@ -2,8 +2,6 @@
 #ifndef GATEWAY_CATALOG_OVERRIDES_H
 #define GATEWAY_CATALOG_OVERRIDES_H
 
-#include <stdbool.h>
-
 struct affinity_key;
 struct gateway;
 struct overrides;

@@ -3,7 +3,6 @@
 #ifndef GATEWAY_CATALOG_RESOLVE_H
 #define GATEWAY_CATALOG_RESOLVE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/access/rules.h"

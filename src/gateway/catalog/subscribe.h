@@ -2,7 +2,6 @@
 #ifndef GATEWAY_CATALOG_SUBSCRIBE_H
 #define GATEWAY_CATALOG_SUBSCRIBE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/core/session.h"

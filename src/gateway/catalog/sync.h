@@ -7,7 +7,6 @@
 #ifndef GATEWAY_CATALOG_SYNC_H
 #define GATEWAY_CATALOG_SYNC_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

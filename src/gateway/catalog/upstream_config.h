@@ -3,7 +3,6 @@
 #ifndef GATEWAY_CATALOG_UPSTREAM_CONFIG_H
 #define GATEWAY_CATALOG_UPSTREAM_CONFIG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

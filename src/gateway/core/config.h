@@ -2,7 +2,6 @@
 #ifndef GATEWAY_CORE_CONFIG_H
 #define GATEWAY_CORE_CONFIG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

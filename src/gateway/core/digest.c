@@ -64,7 +64,7 @@ struct affinity_key gateway_affinity_key(const struct provider *p, const struct 
 	struct affinity_key key = {.is_principal = s->version == MCP_2026_07_28 ||
 	                                           (p->affinity != NULL && p->affinity->per_user)};
 
-	_Static_assert(sizeof key.id == sizeof s->id, "an owner ID holds a session ID");
+	static_assert(sizeof key.id == sizeof s->id, "an owner ID holds a session ID");
 	if (key.is_principal)
 		memcpy(key.id, &principal, sizeof principal);
 	else

@@ -2,7 +2,6 @@
 #ifndef GATEWAY_CORE_RETAINED_H
 #define GATEWAY_CORE_RETAINED_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/json.h"

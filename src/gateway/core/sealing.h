@@ -11,8 +11,6 @@
 #ifndef GATEWAY_CORE_SEALING_H
 #define GATEWAY_CORE_SEALING_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 

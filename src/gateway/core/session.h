@@ -2,7 +2,6 @@
 #ifndef GATEWAY_CORE_SESSION_H
 #define GATEWAY_CORE_SESSION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

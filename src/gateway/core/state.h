@@ -2,7 +2,6 @@
 #ifndef GATEWAY_CORE_STATE_H
 #define GATEWAY_CORE_STATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

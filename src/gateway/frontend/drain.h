@@ -8,7 +8,6 @@
 #ifndef GATEWAY_FRONTEND_DRAIN_H
 #define GATEWAY_FRONTEND_DRAIN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct frontend;

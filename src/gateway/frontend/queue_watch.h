@@ -3,7 +3,6 @@
 #ifndef GATEWAY_FRONTEND_QUEUE_WATCH_H
 #define GATEWAY_FRONTEND_QUEUE_WATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

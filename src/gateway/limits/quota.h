@@ -3,7 +3,6 @@
 #ifndef GATEWAY_LIMITS_QUOTA_H
 #define GATEWAY_LIMITS_QUOTA_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
 #ifndef GATEWAY_PLACEMENT_HOME_CHOICE_H
 #define GATEWAY_PLACEMENT_HOME_CHOICE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -19,7 +19,6 @@
 #ifndef GATEWAY_PLACEMENT_HOME_SEARCH_H
 #define GATEWAY_PLACEMENT_HOME_SEARCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

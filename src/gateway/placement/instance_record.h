@@ -4,7 +4,6 @@
 #ifndef GATEWAY_PLACEMENT_INSTANCE_RECORD_H
 #define GATEWAY_PLACEMENT_INSTANCE_RECORD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

@@ -9,7 +9,6 @@
 #ifndef GATEWAY_PLACEMENT_NOTICE_H
 #define GATEWAY_PLACEMENT_NOTICE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

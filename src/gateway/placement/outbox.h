@@ -5,8 +5,6 @@
 #ifndef GATEWAY_PLACEMENT_OUTBOX_H
 #define GATEWAY_PLACEMENT_OUTBOX_H
 
-#include <stdbool.h>
-
 #include "gateway/placement/notice.h"
 #include "lib/base/queue.h"
 #include "lib/base/status.h"

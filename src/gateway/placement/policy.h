@@ -7,7 +7,6 @@
 #ifndef GATEWAY_PLACEMENT_POLICY_H
 #define GATEWAY_PLACEMENT_POLICY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

@@ -8,7 +8,7 @@
 #include "lib/base/json_text.h"
 #include "upstream/homes.h"
 
-_Static_assert(HOME_REMOVAL_KNOWN_MS < REMOVAL_KEPT_MS, "an expired removal must not look lost");
+static_assert(HOME_REMOVAL_KNOWN_MS < REMOVAL_KEPT_MS, "an expired removal must not look lost");
 
 static void remove_homes(const struct removals *removals, const char *owner,
                          const struct table_row *row)

@@ -2,7 +2,6 @@
 #ifndef GATEWAY_REVISION_AGREEMENT_H
 #define GATEWAY_REVISION_AGREEMENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/frontend/members.h"

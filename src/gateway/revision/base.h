@@ -17,7 +17,6 @@
 #ifndef GATEWAY_REVISION_BASE_H
 #define GATEWAY_REVISION_BASE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/revision/store.h"

@@ -7,7 +7,6 @@
 #ifndef GATEWAY_REVISION_CHANGE_H
 #define GATEWAY_REVISION_CHANGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/revision/base.h"

@@ -4,8 +4,6 @@
 #ifndef GATEWAY_REVISION_CHECKS_H
 #define GATEWAY_REVISION_CHECKS_H
 
-#include <stdbool.h>
-
 #include "gateway/revision/store.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"

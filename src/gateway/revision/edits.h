@@ -7,7 +7,6 @@
 #ifndef GATEWAY_REVISION_EDITS_H
 #define GATEWAY_REVISION_EDITS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/revision/store.h"

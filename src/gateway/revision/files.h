@@ -10,7 +10,6 @@
 #ifndef GATEWAY_REVISION_FILES_H
 #define GATEWAY_REVISION_FILES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/revision/store.h"

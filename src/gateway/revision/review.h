@@ -4,8 +4,6 @@
 #ifndef GATEWAY_REVISION_REVIEW_H
 #define GATEWAY_REVISION_REVIEW_H
 
-#include <stdbool.h>
-
 #include "gateway/revision/lockout.h"
 #include "lib/base/buf.h"
 

@@ -12,7 +12,6 @@
 #ifndef GATEWAY_REVISION_STORE_H
 #define GATEWAY_REVISION_STORE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

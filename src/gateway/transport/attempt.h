@@ -24,8 +24,6 @@
 #ifndef GATEWAY_TRANSPORT_ATTEMPT_H
 #define GATEWAY_TRANSPORT_ATTEMPT_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "mcp/effect.h"
 

@@ -2,7 +2,6 @@
 #ifndef GATEWAY_TRANSPORT_BATCH_H
 #define GATEWAY_TRANSPORT_BATCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/status.h"

@@ -2,7 +2,6 @@
 #ifndef GATEWAY_TRANSPORT_LEGACY_SSE_H
 #define GATEWAY_TRANSPORT_LEGACY_SSE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

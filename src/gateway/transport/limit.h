@@ -2,8 +2,6 @@
 #ifndef GATEWAY_TRANSPORT_LIMIT_H
 #define GATEWAY_TRANSPORT_LIMIT_H
 
-#include <stdbool.h>
-
 struct mcp_request;
 
 /* PHASE_READ_BODY, before and after the body arrives: charge the connection and the body to the

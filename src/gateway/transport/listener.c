@@ -636,7 +636,7 @@ static void trim_delivered(struct change_listener *listener)
 	uint64_t *through = listener->trim_through;
 	struct state_write *write = through[0] == 0 ? NULL : xcalloc(1, sizeof *write);
 
-	_Static_assert(SCANS * (REFRESH_SCAN_US / 1000) > NET_CLIENT_USER_TIMEOUT_MS, "see above");
+	static_assert(SCANS * (REFRESH_SCAN_US / 1000) > NET_CLIENT_USER_TIMEOUT_MS, "see above");
 	if (write != NULL) {
 		write->id = listener->cursor.session;
 		write->done = on_trimmed;

@@ -3,7 +3,6 @@
 #ifndef GATEWAY_TRANSPORT_PIPELINE_H
 #define GATEWAY_TRANSPORT_PIPELINE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/core/config.h"

@@ -2,8 +2,6 @@
 #ifndef GATEWAY_TRANSPORT_POST_H
 #define GATEWAY_TRANSPORT_POST_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 struct catalog_entry;

@@ -3,8 +3,6 @@
 #ifndef GATEWAY_TRANSPORT_QUARANTINE_H
 #define GATEWAY_TRANSPORT_QUARANTINE_H
 
-#include <stdbool.h>
-
 struct mcp_request;
 
 /* Admit an authenticated request unless its user is in quarantine. Its body is not read. */

@@ -14,7 +14,6 @@
 #ifndef GATEWAY_TRANSPORT_RECONNECTION_H
 #define GATEWAY_TRANSPORT_RECONNECTION_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

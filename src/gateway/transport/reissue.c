@@ -81,7 +81,7 @@ struct stored_record {
 	struct session_id holder; /* from identify_request() */
 	struct resume_token call; /* where a reissue continues the call's journal */
 };
-_Static_assert(sizeof(struct stored_record) == 64, "this is a stored format");
+static_assert(sizeof(struct stored_record) == 64, "this is a stored format");
 
 /* The states of the search come first. */
 enum record_state {

@@ -11,8 +11,6 @@
 #ifndef GATEWAY_TRANSPORT_REISSUE_H
 #define GATEWAY_TRANSPORT_REISSUE_H
 
-#include <stdbool.h>
-
 #include "lib/base/status.h"
 
 struct gateway;

@@ -9,7 +9,6 @@
 #ifndef GATEWAY_TRANSPORT_REJECTION_H
 #define GATEWAY_TRANSPORT_REJECTION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/transport/request.h"

@@ -9,7 +9,6 @@
 #ifndef GATEWAY_TRANSPORT_REQUEST_H
 #define GATEWAY_TRANSPORT_REQUEST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

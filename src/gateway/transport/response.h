@@ -2,7 +2,6 @@
 #ifndef GATEWAY_TRANSPORT_RESPONSE_H
 #define GATEWAY_TRANSPORT_RESPONSE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/call/subscriber.h"

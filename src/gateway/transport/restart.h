@@ -16,7 +16,6 @@
 #ifndef GATEWAY_TRANSPORT_RESTART_H
 #define GATEWAY_TRANSPORT_RESTART_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/core/session.h"

@@ -3,8 +3,6 @@
 #ifndef GATEWAY_TRANSPORT_SESSION_TASKS_H
 #define GATEWAY_TRANSPORT_SESSION_TASKS_H
 
-#include <stdbool.h>
-
 #include "gateway/transport/response.h"
 #include "lib/base/cursor.h"
 #include "lib/base/json.h"

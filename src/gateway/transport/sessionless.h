@@ -2,7 +2,6 @@
 #ifndef GATEWAY_TRANSPORT_SESSIONLESS_H
 #define GATEWAY_TRANSPORT_SESSIONLESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/core/session.h"

@@ -2,7 +2,6 @@
 #ifndef GATEWAY_TRANSPORT_SUBSCRIBER_H
 #define GATEWAY_TRANSPORT_SUBSCRIBER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

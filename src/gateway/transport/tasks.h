@@ -4,7 +4,6 @@
 #ifndef GATEWAY_TRANSPORT_TASKS_H
 #define GATEWAY_TRANSPORT_TASKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/transport/response.h"

@@ -7,7 +7,6 @@
 #define LIB_BASE_ADDRESS_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct addrinfo;

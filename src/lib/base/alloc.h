@@ -15,7 +15,7 @@
 #include "lib/base/status.h"
 
 /* Abort the process. The crash report and its alarm quote the assertion, so they name the cause. */
-static inline _Noreturn void abort_for_lack_of_memory(void)
+[[noreturn]] static inline void abort_for_lack_of_memory(void)
 {
 	assert(0 && "out of memory: check ulimit -v, ulimit -d and vm.overcommit_memory");
 	abort();

@@ -5,7 +5,6 @@
 #ifndef LIB_BASE_ARENA_H
 #define LIB_BASE_ARENA_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct arena_block;

@@ -7,7 +7,6 @@
 #ifndef LIB_BASE_BUDGET_H
 #define LIB_BASE_BUDGET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

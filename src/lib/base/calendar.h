@@ -2,7 +2,6 @@
 #ifndef LIB_BASE_CALENDAR_H
 #define LIB_BASE_CALENDAR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

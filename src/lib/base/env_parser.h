@@ -6,8 +6,6 @@
 #ifndef LIB_BASE_ENV_PARSER_H
 #define LIB_BASE_ENV_PARSER_H
 
-#include <stdbool.h>
-
 enum env_syntax {
 	/* What systemd and our scripts read in the same way. What looks like an expansion is a
 	 * problem, except in single quotes. So is an unquoted value with a comment, a continuation,

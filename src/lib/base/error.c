@@ -1,7 +1,5 @@
 #include "lib/base/error.h"
 
-#include <stdbool.h>
-
 #include "lib/base/alloc.h"
 
 void error_replace_text(char **text, const char *fmt, va_list args)

@@ -7,8 +7,8 @@
 #include <string.h>
 
 /* These are not on the stack, which the defect may overwrite. */
-static _Thread_local struct suspect scopes[INPUT_SCOPES_MAX];
-static _Thread_local volatile unsigned depth;
+static thread_local struct suspect scopes[INPUT_SCOPES_MAX];
+static thread_local volatile unsigned depth;
 
 static void copy_string(char *to, size_t cap, const char *text)
 {

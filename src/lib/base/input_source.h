@@ -6,8 +6,6 @@
 #ifndef LIB_BASE_INPUT_SOURCE_H
 #define LIB_BASE_INPUT_SOURCE_H
 
-#include <stdbool.h>
-
 enum { INPUT_SCOPES_MAX = 16 }; /* deeper scopes have no suspect */
 
 /* Where input comes from. Strings are borrowed, and NULL if they are unknown or do not apply. A

@@ -12,7 +12,6 @@
 #ifndef LIB_BASE_JSON_H
 #define LIB_BASE_JSON_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include <jansson.h>

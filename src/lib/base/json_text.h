@@ -5,8 +5,6 @@
 #ifndef LIB_BASE_JSON_TEXT_H
 #define LIB_BASE_JSON_TEXT_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 

@@ -7,7 +7,6 @@
 #define LIB_BASE_MAILBOX_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

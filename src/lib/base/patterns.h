@@ -4,8 +4,6 @@
 #ifndef LIB_BASE_PATTERNS_H
 #define LIB_BASE_PATTERNS_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* Return whether a pattern is well-formed. fnmatch() takes an unclosed bracket literally and lets a

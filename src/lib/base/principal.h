@@ -2,7 +2,6 @@
 #ifndef LIB_BASE_PRINCIPAL_H
 #define LIB_BASE_PRINCIPAL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

@@ -6,8 +6,6 @@
 #ifndef LIB_BASE_PRINTABLE_H
 #define LIB_BASE_PRINTABLE_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 /* Return whether a code point is a control character or reorders the text around it. Unlike other

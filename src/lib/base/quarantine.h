@@ -20,7 +20,6 @@
 #define LIB_BASE_QUARANTINE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

@@ -2,7 +2,6 @@
 #ifndef LIB_BASE_QUEUE_H
 #define LIB_BASE_QUEUE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* The head of a circular doubly linked list, or the link embedded in one of its elements. */

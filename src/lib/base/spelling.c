@@ -1,7 +1,6 @@
 #include "lib/base/spelling.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <string.h>
 
 static bool equal_ignore_case(char a, char b)

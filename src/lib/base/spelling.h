@@ -3,7 +3,6 @@
 #ifndef LIB_BASE_SPELLING_H
 #define LIB_BASE_SPELLING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { SPELLING_WORD_MAX = 64 };

@@ -2,8 +2,6 @@
 #ifndef LIB_BASE_TEXT_H
 #define LIB_BASE_TEXT_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 /* Return whether text starts with prefix. */

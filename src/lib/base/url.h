@@ -6,7 +6,6 @@
 #ifndef LIB_BASE_URL_H
 #define LIB_BASE_URL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/status.h"

@@ -3,7 +3,6 @@
 #define LIB_BASE_USER_NAME_H
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <string.h>
 #include <strings.h>
 

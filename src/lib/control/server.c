@@ -9,7 +9,6 @@
 #include <limits.h>
 #include <openssl/crypto.h>
 #include <pwd.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

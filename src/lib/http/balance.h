@@ -22,7 +22,6 @@
 #ifndef LIB_HTTP_BALANCE_H
 #define LIB_HTTP_BALANCE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

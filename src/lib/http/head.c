@@ -9,8 +9,8 @@
 #include <string.h>
 #include <strings.h>
 
-_Static_assert(HTTP_HEAD_MAX == 16 << 10 && HTTP_TARGET_MAX == 4 << 10 && HTTP_HEADERS_MAX == 64,
-               "the error messages name these limits");
+static_assert(HTTP_HEAD_MAX == 16 << 10 && HTTP_TARGET_MAX == 4 << 10 && HTTP_HEADERS_MAX == 64,
+              "the error messages name these limits");
 
 static enum status set_error(struct http_error *r, enum status st, unsigned code,
                              const char *message)

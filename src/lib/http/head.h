@@ -9,7 +9,6 @@
 #ifndef LIB_HTTP_HEAD_H
 #define LIB_HTTP_HEAD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

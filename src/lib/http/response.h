@@ -2,7 +2,6 @@
 #ifndef LIB_HTTP_RESPONSE_H
 #define LIB_HTTP_RESPONSE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -21,7 +21,6 @@
 #ifndef LIB_NET_CONN_LIMITER_H
 #define LIB_NET_CONN_LIMITER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

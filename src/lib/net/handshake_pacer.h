@@ -6,7 +6,6 @@
 #ifndef LIB_NET_HANDSHAKE_PACER_H
 #define LIB_NET_HANDSHAKE_PACER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/queue.h"

@@ -9,7 +9,6 @@
 #ifndef LIB_NET_LISTENER_H
 #define LIB_NET_LISTENER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/address.h"

@@ -7,7 +7,6 @@
 #ifndef LIB_NET_LOG_THROTTLE_H
 #define LIB_NET_LOG_THROTTLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

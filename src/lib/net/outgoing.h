@@ -4,7 +4,6 @@
 #ifndef LIB_NET_OUTGOING_H
 #define LIB_NET_OUTGOING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 union address;

@@ -4,8 +4,6 @@
 #ifndef LIB_NET_OWN_ADDRESS_H
 #define LIB_NET_OWN_ADDRESS_H
 
-#include <stdbool.h>
-
 #include "lib/base/address.h"
 
 enum { OWN_ADDRESS_HOST_MAX = 256 };

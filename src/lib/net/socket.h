@@ -3,7 +3,6 @@
 #ifndef LIB_NET_SOCKET_H
 #define LIB_NET_SOCKET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/status.h"

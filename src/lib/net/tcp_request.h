@@ -3,7 +3,6 @@
 #ifndef LIB_NET_TCP_REQUEST_H
 #define LIB_NET_TCP_REQUEST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

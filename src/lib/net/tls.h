@@ -5,7 +5,6 @@
 #ifndef LIB_NET_TLS_H
 #define LIB_NET_TLS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

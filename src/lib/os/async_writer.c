@@ -1,7 +1,6 @@
 #include "lib/os/async_writer.h"
 
 #include <stdalign.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -88,7 +88,7 @@ static struct report crash;
 static struct report hang;
 static char suspect_line[4096]; /* for CRASH_SUSPECTS_PATH, or empty */
 static atomic_int fatal_signal; /* the first one, or 0 */
-static _Thread_local struct failed_assertion assertion;
+static thread_local struct failed_assertion assertion;
 
 /* --- Formatting ------------------------------------------------------------------------------ */
 
@@ -374,7 +374,7 @@ static int writer_process_main(void *output)
  * by a process of its own. Sharing the memory makes that as fast as starting a thread. */
 static void write_crash_report(void)
 {
-	static _Alignas(16) char stacks[SINKS][WRITER_STACK_BYTES];
+	static alignas(16) char stacks[SINKS][WRITER_STACK_BYTES];
 	const int64_t deadline_ms = clock_ms(CLOCK_MONOTONIC) + WRITE_WAIT_MS;
 	pid_t writers[SINKS];
 
@@ -412,7 +412,7 @@ static void request_stack(struct report *report, pid_t id)
 
 static void stop_other_threads(void)
 {
-	static _Alignas(struct dirent64) char entries[8192];
+	static alignas(struct dirent64) char entries[8192];
 	const ssize_t len = getdents64(setup.tasks_fd, entries, sizeof entries);
 
 	for (ssize_t at = 0; at < len;) {
@@ -454,7 +454,7 @@ static void wait_for_stacks(const struct report *report, int timeout_ms)
 
 /* --- Signal handlers ------------------------------------------------------------------------- */
 
-static _Noreturn void die_of_signal(int number)
+[[noreturn]] static void die_of_signal(int number)
 {
 	(void)signal(number, SIG_DFL);
 	unblock_signal(number);
@@ -463,7 +463,7 @@ static _Noreturn void die_of_signal(int number)
 }
 
 /* Keep this thread from acting on damaged state while another one writes the report. */
-static _Noreturn void park_thread(void)
+[[noreturn]] static void park_thread(void)
 {
 	unblock_signal(THREAD_STACK_SIGNAL);
 	sleep_ms(PARK_MS);

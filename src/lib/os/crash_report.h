@@ -29,7 +29,6 @@
 #ifndef LIB_OS_CRASH_REPORT_H
 #define LIB_OS_CRASH_REPORT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

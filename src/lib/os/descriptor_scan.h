@@ -4,7 +4,6 @@
 #ifndef LIB_OS_DESCRIPTOR_SCAN_H
 #define LIB_OS_DESCRIPTOR_SCAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The descriptors of one process. A socket, pipe or memory file that several processes of a scan

@@ -3,8 +3,6 @@
 #ifndef LIB_OS_FILE_WATCH_H
 #define LIB_OS_FILE_WATCH_H
 
-#include <stdbool.h>
-
 #include "lib/base/status.h"
 
 struct file_watch;

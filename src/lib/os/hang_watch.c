@@ -12,7 +12,7 @@ static struct watched_thread {
 	_Atomic pid_t id;        /* 0 if the slot is free */
 	atomic_uint idle_checks; /* checks since its last progress */
 } watched[WATCHED_MAX];
-static _Thread_local struct watched_thread *own_slot;
+static thread_local struct watched_thread *own_slot;
 static hang_cb *hang_handler;
 
 static void report_hang(size_t slot)

@@ -2,7 +2,6 @@
 #ifndef LIB_OS_HANG_WATCH_H
 #define LIB_OS_HANG_WATCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -4,7 +4,6 @@
 #ifndef LIB_OS_HOLD_POINT_H
 #define LIB_OS_HOLD_POINT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #ifdef HOLD_POINTS

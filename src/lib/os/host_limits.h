@@ -4,7 +4,6 @@
 #ifndef LIB_OS_HOST_LIMITS_H
 #define LIB_OS_HOST_LIMITS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { HOST_PATH_MAX = 1024 }; /* bytes; a control group with a longer path is ignored */

@@ -7,7 +7,6 @@
 #ifndef LIB_OS_LINE_WRITER_H
 #define LIB_OS_LINE_WRITER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

@@ -1,7 +1,6 @@
 #include "lib/os/loop.h"
 
 #include <signal.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <sys/timerfd.h>
 #include <unistd.h>

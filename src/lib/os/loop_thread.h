@@ -6,8 +6,6 @@
 #ifndef LIB_OS_LOOP_THREAD_H
 #define LIB_OS_LOOP_THREAD_H
 
-#include <stdbool.h>
-
 #include "lib/base/mailbox.h"
 #include "lib/base/status.h"
 

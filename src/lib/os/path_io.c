@@ -76,7 +76,7 @@ static struct {
             .overdue = {&shared.overdue, &shared.overdue},
             .marks = {&shared.marks, &shared.marks}};
 
-static _Thread_local struct {
+static thread_local struct {
 	int64_t budget_us;
 	struct wait_budget for_files;
 	struct wait_budget for_programs; /* separate, because loading one often waits for a disk */

@@ -18,7 +18,6 @@
 #ifndef LIB_OS_PATH_IO_H
 #define LIB_OS_PATH_IO_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 #include <sys/types.h>

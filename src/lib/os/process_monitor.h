@@ -7,7 +7,6 @@
 #ifndef LIB_OS_PROCESS_MONITOR_H
 #define LIB_OS_PROCESS_MONITOR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -1,7 +1,6 @@
 #include "lib/os/public_log.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -72,7 +71,7 @@ static const char *append_conversion(struct buf *b, const char *at, va_list *arg
 	int precision = -1;
 	bool wide;
 
-	_Static_assert(sizeof(size_t) == sizeof(long long), "%zu, %lu and %llu are read alike");
+	static_assert(sizeof(size_t) == sizeof(long long), "%zu, %lu and %llu are read alike");
 	at += strspn(at, "-+ #0");
 	(void)read_count(&at, args);
 	if (*at == '.') {

@@ -2,7 +2,6 @@
 #ifndef LIB_OS_REVERSE_LINES_H
 #define LIB_OS_REVERSE_LINES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

@@ -7,7 +7,6 @@
 #ifndef LIB_OS_SD_NOTIFY_H
 #define LIB_OS_SD_NOTIFY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct sd_notifier;

@@ -1,7 +1,6 @@
 #include "lib/os/service_paths.h"
 
 #include <fnmatch.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -12,7 +12,7 @@
 #define PROGRAM_COUNTER(registers) 0 /* unknown, so the handler's own frames are not skipped */
 #endif
 
-static _Thread_local sigjmp_buf *volatile recovery_point;
+static thread_local sigjmp_buf *volatile recovery_point;
 
 void stack_trace_prepare(void)
 {

@@ -5,7 +5,6 @@
 #ifndef LIB_OS_STDIO_STREAM_H
 #define LIB_OS_STDIO_STREAM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/status.h"

@@ -11,7 +11,6 @@
 #ifndef LIB_OS_SUBPROCESS_H
 #define LIB_OS_SUBPROCESS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

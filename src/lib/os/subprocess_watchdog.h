@@ -8,7 +8,6 @@
 #ifndef LIB_OS_SUBPROCESS_WATCHDOG_H
 #define LIB_OS_SUBPROCESS_WATCHDOG_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "lib/base/status.h"

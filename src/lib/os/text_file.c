@@ -1,6 +1,5 @@
 #include "lib/os/text_file.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "lib/base/json.h"

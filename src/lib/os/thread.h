@@ -11,7 +11,6 @@
 #define LIB_OS_THREAD_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/status.h"

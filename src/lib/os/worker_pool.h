@@ -7,8 +7,6 @@
 #ifndef LIB_OS_WORKER_POOL_H
 #define LIB_OS_WORKER_POOL_H
 
-#include <stdbool.h>
-
 #include "lib/base/queue.h"
 #include "lib/base/status.h"
 

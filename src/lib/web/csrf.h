@@ -4,8 +4,6 @@
 #ifndef LIB_WEB_CSRF_H
 #define LIB_WEB_CSRF_H
 
-#include <stdbool.h>
-
 #include "lib/http/conn.h"
 
 /* The name of the form field that carries the token. */

@@ -20,7 +20,6 @@
 #ifndef MCP_BRIDGE_BRIDGE_H
 #define MCP_BRIDGE_BRIDGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -15,7 +15,6 @@
 #ifndef MCP_CLIENT_CLIENT_H
 #define MCP_CLIENT_CLIENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

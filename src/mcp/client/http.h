@@ -19,7 +19,6 @@
 #ifndef MCP_CLIENT_HTTP_H
 #define MCP_CLIENT_HTTP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

@@ -2,8 +2,6 @@
 #ifndef MCP_CLIENT_HTTP_ACTIONS_H
 #define MCP_CLIENT_HTTP_ACTIONS_H
 
-#include <stdbool.h>
-
 #include "lib/base/queue.h"
 #include "mcp/client/http.h"
 

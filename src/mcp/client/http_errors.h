@@ -2,8 +2,6 @@
 #ifndef MCP_CLIENT_HTTP_ERRORS_H
 #define MCP_CLIENT_HTTP_ERRORS_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/cursor.h"
 #include "lib/base/json.h"

@@ -3,7 +3,6 @@
 #ifndef MCP_CLIENT_HTTP_MESSAGE_H
 #define MCP_CLIENT_HTTP_MESSAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

@@ -3,7 +3,6 @@
 #ifndef MCP_CLIENT_LISTS_H
 #define MCP_CLIENT_LISTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

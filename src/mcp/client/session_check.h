@@ -13,7 +13,6 @@
 #ifndef MCP_CLIENT_SESSION_CHECK_H
 #define MCP_CLIENT_SESSION_CHECK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

@@ -6,7 +6,6 @@
 #ifndef API_H
 #define API_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,8 +3,6 @@
 #ifndef API_HELP_H
 #define API_HELP_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "node/api/api.h"
 

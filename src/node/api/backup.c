@@ -277,8 +277,8 @@ static void backup_step(struct backup *b)
 		backup_finish(b, st, "cannot encode the state: %s", status_text(st));
 }
 
-_Static_assert(sizeof((struct archive_header *)0)->node == NODE_NAME_MAX,
-               "the archive header must fit a node name");
+static_assert(sizeof((struct archive_header *)0)->node == NODE_NAME_MAX,
+              "the archive header must fit a node name");
 
 static enum status begin_snapshot(struct backup *b)
 {

@@ -2,7 +2,6 @@
 #ifndef NODE_API_HOST_H
 #define NODE_API_HOST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "config/config.h"

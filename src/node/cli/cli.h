@@ -3,7 +3,6 @@
 #ifndef NODE_CLI_CLI_H
 #define NODE_CLI_CLI_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "config/config.h"

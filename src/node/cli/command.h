@@ -2,8 +2,6 @@
 #ifndef NODE_CLI_COMMAND_H
 #define NODE_CLI_COMMAND_H
 
-#include <stdbool.h>
-
 struct cli;
 
 /* The tasks by which --help groups commands, in its order. help.c has the headings. */

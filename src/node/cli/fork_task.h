@@ -3,7 +3,6 @@
 #ifndef NODE_CLI_FORK_TASK_H
 #define NODE_CLI_FORK_TASK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -3,7 +3,6 @@
 #ifndef NODE_CLI_FORMAT_H
 #define NODE_CLI_FORMAT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

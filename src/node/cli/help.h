@@ -2,7 +2,6 @@
 #ifndef NODE_CLI_HELP_H
 #define NODE_CLI_HELP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 

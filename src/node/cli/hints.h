@@ -6,8 +6,6 @@
 #ifndef NODE_CLI_HINTS_H
 #define NODE_CLI_HINTS_H
 
-#include <stdbool.h>
-
 /* Replace stderr, and stdout if in_stdout is true, with streams that add --dir and the borrowed dir
  * to each hint. The new streams have no fileno(). Call it once, before any thread starts. */
 void hints_add_directory(const char *dir, bool in_stdout);

@@ -3,8 +3,6 @@
 #ifndef NODE_CLI_NAMES_H
 #define NODE_CLI_NAMES_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 struct cli;

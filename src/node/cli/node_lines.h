@@ -3,8 +3,6 @@
 #ifndef NODE_CLI_NODE_LINES_H
 #define NODE_CLI_NODE_LINES_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 

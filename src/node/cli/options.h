@@ -3,8 +3,6 @@
 #ifndef NODE_CLI_OPTIONS_H
 #define NODE_CLI_OPTIONS_H
 
-#include <stdbool.h>
-
 #include "lib/base/status.h"
 
 struct cli;

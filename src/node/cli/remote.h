@@ -4,8 +4,6 @@
 #ifndef NODE_CLI_REMOTE_H
 #define NODE_CLI_REMOTE_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/status.h"

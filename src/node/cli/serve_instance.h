@@ -6,8 +6,6 @@
 #ifndef NODE_CLI_SERVE_INSTANCE_H
 #define NODE_CLI_SERVE_INSTANCE_H
 
-#include <stdbool.h>
-
 struct cli;
 
 /* Record the loaded configuration of a node of `erlmcp serve` in its data directory, which must

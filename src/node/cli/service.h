@@ -5,8 +5,6 @@
 #ifndef NODE_CLI_SERVICE_H
 #define NODE_CLI_SERVICE_H
 
-#include <stdbool.h>
-
 #define SERVICE_USER         "erlmcp"
 #define SERVICE_SETTINGS_DIR "/etc/erlmcp"
 #define SERVICE_START        "`sudo systemctl start erlmcp`"

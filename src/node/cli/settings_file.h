@@ -9,8 +9,6 @@
 #ifndef NODE_CLI_SETTINGS_FILE_H
 #define NODE_CLI_SETTINGS_FILE_H
 
-#include <stdbool.h>
-
 #include "lib/base/status.h"
 
 #define SETTINGS_FILE "erlmcp.env"

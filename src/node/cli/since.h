@@ -2,7 +2,6 @@
 #ifndef NODE_CLI_SINCE_H
 #define NODE_CLI_SINCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Parse the value of --since: an age such as "5m", or a time in UTC such as "03:10", "2026-11-22"

@@ -6,8 +6,6 @@
 #ifndef NODE_CLI_START_SETTINGS_H
 #define NODE_CLI_START_SETTINGS_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* The settings with which a command connects to other nodes, as alternatives for fnmatch(). */

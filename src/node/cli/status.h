@@ -3,7 +3,6 @@
 #ifndef NODE_CLI_STATUS_H
 #define NODE_CLI_STATUS_H
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "lib/base/buf.h"

@@ -5,7 +5,6 @@
 #ifndef NODE_FEATURE_FEATURE_H
 #define NODE_FEATURE_FEATURE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

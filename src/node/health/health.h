@@ -4,8 +4,6 @@
 #ifndef NODE_HEALTH_HEALTH_H
 #define NODE_HEALTH_HEALTH_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "replication/cluster/cluster.h"
 

@@ -9,7 +9,6 @@
 #ifndef NODE_HEALTH_ROLLOUT_H
 #define NODE_HEALTH_ROLLOUT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef NODE_METRICS_HOST_STATS_H
 #define NODE_METRICS_HOST_STATS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "telemetry/metrics/metrics_view.h"

@@ -8,8 +8,6 @@
 #ifndef NODE_RECORDER_KEEPERS_H
 #define NODE_RECORDER_KEEPERS_H
 
-#include <stdbool.h>
-
 #include "telemetry/audit/gap.h"
 
 struct node;

@@ -3,7 +3,6 @@
 #ifndef NODE_STATUS_EXPLAIN_H
 #define NODE_STATUS_EXPLAIN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

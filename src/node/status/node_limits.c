@@ -80,7 +80,7 @@ static void add_principal_limits(const struct node *n, struct limit_list *l)
 	const struct quota_config *config = &n->features.gateway_config.quotas;
 	const uint32_t processes = n->config->upstream_principal_processes_max;
 
-	_Static_assert((int)PRINCIPAL_LIMITS <= (int)FRONTEND_LIMITS_MAX, "each has a counter");
+	static_assert((int)PRINCIPAL_LIMITS <= (int)FRONTEND_LIMITS_MAX, "each has a counter");
 	for (enum principal_limit i = PRINCIPAL_LIMIT_RATE; i < PRINCIPAL_LIMIT_PROCESSES; i++)
 		add_limit(l, principal_limit_name(i), NAN, (double)quota_user_limit(config, i),
 		          n->http_stats.limited[i]);

@@ -19,7 +19,6 @@
 #ifndef NODE_WATCH_DATA_WATCH_H
 #define NODE_WATCH_DATA_WATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct node;

@@ -2,7 +2,6 @@
 #ifndef NODE_WATCH_HTTP_WATCH_H
 #define NODE_WATCH_HTTP_WATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct node;

@@ -3,7 +3,6 @@
 #ifndef NODE_WATCH_ROLLOUT_WATCH_H
 #define NODE_WATCH_ROLLOUT_WATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

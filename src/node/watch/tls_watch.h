@@ -4,8 +4,6 @@
 #ifndef NODE_WATCH_TLS_WATCH_H
 #define NODE_WATCH_TLS_WATCH_H
 
-#include <stdbool.h>
-
 #include "lib/net/tls.h"
 
 struct node;

@@ -3,7 +3,6 @@
 #ifndef REPLICATION_CLUSTER_CHANGE_QUORUM_H
 #define REPLICATION_CLUSTER_CHANGE_QUORUM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

@@ -19,7 +19,6 @@
 #ifndef REPLICATION_CLUSTER_CRASH_DETECTOR_H
 #define REPLICATION_CLUSTER_CRASH_DETECTOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/status.h"

@@ -10,7 +10,6 @@
 #ifndef REPLICATION_CLUSTER_DETECTORS_H
 #define REPLICATION_CLUSTER_DETECTORS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

@@ -6,7 +6,6 @@
 #ifndef REPLICATION_CLUSTER_EXPLAIN_H
 #define REPLICATION_CLUSTER_EXPLAIN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "replication/cluster/cluster.h"

@@ -18,7 +18,6 @@
 #ifndef REPLICATION_CLUSTER_GROWTH_H
 #define REPLICATION_CLUSTER_GROWTH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

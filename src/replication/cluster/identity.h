@@ -3,7 +3,6 @@
 #ifndef REPLICATION_CLUSTER_IDENTITY_H
 #define REPLICATION_CLUSTER_IDENTITY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #ifndef REPLICATION_CLUSTER_INTERNAL_H
 #define REPLICATION_CLUSTER_INTERNAL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

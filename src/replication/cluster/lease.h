@@ -24,7 +24,6 @@
 #ifndef REPLICATION_CLUSTER_LEASE_H
 #define REPLICATION_CLUSTER_LEASE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

@@ -3,7 +3,6 @@
 #ifndef REPLICATION_CLUSTER_LINKS_H
 #define REPLICATION_CLUSTER_LINKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

@@ -2,7 +2,6 @@
 #ifndef REPLICATION_CLUSTER_PEERS_H
 #define REPLICATION_CLUSTER_PEERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,8 +3,6 @@
 #ifndef REPLICATION_CLUSTER_PLAN_NAME_H
 #define REPLICATION_CLUSTER_PLAN_NAME_H
 
-#include <stdbool.h>
-
 #include "replication/cluster/raft_view.h"
 
 enum { PLAN_NAME_MAX = 64 }; /* fits the longest kind and two 16-digit IDs */

@@ -2,7 +2,6 @@
 #ifndef REPLICATION_CLUSTER_RAFT_VIEW_H
 #define REPLICATION_CLUSTER_RAFT_VIEW_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef REPLICATION_CLUSTER_STALLED_DISK_H
 #define REPLICATION_CLUSTER_STALLED_DISK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

@@ -8,8 +8,6 @@
 #ifndef REPLICATION_CLUSTER_STANDBY_H
 #define REPLICATION_CLUSTER_STANDBY_H
 
-#include <stdbool.h>
-
 #include "replication/cluster/limits.h"
 
 struct cluster;

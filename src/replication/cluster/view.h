@@ -9,7 +9,6 @@
 #ifndef REPLICATION_CLUSTER_VIEW_H
 #define REPLICATION_CLUSTER_VIEW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/status.h"

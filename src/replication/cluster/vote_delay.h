@@ -10,7 +10,6 @@
 #ifndef REPLICATION_CLUSTER_VOTE_DELAY_H
 #define REPLICATION_CLUSTER_VOTE_DELAY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster;

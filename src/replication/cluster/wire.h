@@ -17,7 +17,6 @@
 #ifndef REPLICATION_CLUSTER_WIRE_H
 #define REPLICATION_CLUSTER_WIRE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
 #define REPLICATION_CONSENSUS_AIO_REAPER_H
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -8,7 +8,6 @@
 #ifndef REPLICATION_CONSENSUS_CHUNK_DISK_H
 #define REPLICATION_CONSENSUS_CHUNK_DISK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -12,7 +12,6 @@
 #ifndef REPLICATION_CONSENSUS_CONSENSUS_H
 #define REPLICATION_CONSENSUS_CONSENSUS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

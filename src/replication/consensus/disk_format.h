@@ -11,7 +11,6 @@
 #ifndef REPLICATION_CONSENSUS_DISK_FORMAT_H
 #define REPLICATION_CONSENSUS_DISK_FORMAT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 
 #include <raft.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 static _Atomic(void *) reserve; /* NULL while the reserve is released */

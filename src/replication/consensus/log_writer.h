@@ -14,7 +14,6 @@
 #define REPLICATION_CONSENSUS_LOG_WRITER_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include <raft.h>
 

@@ -13,7 +13,6 @@
 #ifndef REPLICATION_CONSENSUS_METADATA_CHECKSUM_H
 #define REPLICATION_CONSENSUS_METADATA_CHECKSUM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

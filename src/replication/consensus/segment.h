@@ -2,7 +2,6 @@
 #ifndef REPLICATION_CONSENSUS_SEGMENT_H
 #define REPLICATION_CONSENSUS_SEGMENT_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Replacement for posix_fallocate() in the whole process, including libraft. It also zero-fills

@@ -64,7 +64,7 @@ static void drop_oldest_entry(struct recent_entries *r)
 	r->free_slots++;
 }
 
-_Static_assert(WIRE_ENTRY_MAX <= INFLIGHT_BYTES_MAX, "every entry must fit in an empty window");
+static_assert(WIRE_ENTRY_MAX <= INFLIGHT_BYTES_MAX, "every entry must fit in an empty window");
 
 void send_window_on_append(struct consensus *c, const struct raft_entry entries[], unsigned n)
 {

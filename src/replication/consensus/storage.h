@@ -2,7 +2,6 @@
 #ifndef REPLICATION_CONSENSUS_STORAGE_H
 #define REPLICATION_CONSENSUS_STORAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/status.h"

@@ -629,7 +629,7 @@ static bool has_reliable_syncfs(const char *dir)
 
 static const char *describe_errno(const char *operation)
 {
-	static _Thread_local char text[128];
+	static thread_local char text[128];
 
 	(void)snprintf(text, sizeof text, "cannot %s the snapshot chunk directory: %s", operation,
 	               strerror(errno));

@@ -8,7 +8,6 @@
 #ifndef REPLICATION_CONSENSUS_STORAGE_OFFLINE_H
 #define REPLICATION_CONSENSUS_STORAGE_OFFLINE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -17,8 +17,6 @@
 #ifndef REPLICATION_CONSENSUS_WIRE_H
 #define REPLICATION_CONSENSUS_WIRE_H
 
-#include <stdbool.h>
-
 #include <raft.h>
 
 #include "lib/base/buf.h"

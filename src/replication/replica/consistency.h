@@ -8,8 +8,6 @@
 #ifndef REPLICATION_REPLICA_CONSISTENCY_H
 #define REPLICATION_REPLICA_CONSISTENCY_H
 
-#include <stdbool.h>
-
 #include "replication/replica/consistency_wire.h"
 
 enum {

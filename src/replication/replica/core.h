@@ -12,7 +12,6 @@
 #ifndef REPLICATION_REPLICA_CORE_H
 #define REPLICATION_REPLICA_CORE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

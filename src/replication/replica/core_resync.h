@@ -3,7 +3,6 @@
 #ifndef REPLICATION_REPLICA_CORE_RESYNC_H
 #define REPLICATION_REPLICA_CORE_RESYNC_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

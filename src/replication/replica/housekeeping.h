@@ -13,7 +13,6 @@
 #ifndef REPLICATION_REPLICA_HOUSEKEEPING_H
 #define REPLICATION_REPLICA_HOUSEKEEPING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

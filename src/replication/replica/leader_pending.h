@@ -7,7 +7,6 @@
 #ifndef REPLICATION_REPLICA_LEADER_PENDING_H
 #define REPLICATION_REPLICA_LEADER_PENDING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,7 +13,6 @@
 #ifndef REPLICATION_REPLICA_LOG_CLOCK_H
 #define REPLICATION_REPLICA_LOG_CLOCK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Maximum advance of the log clock between two readings. Even an idle leader wakes up to send

@@ -9,7 +9,6 @@
 #ifndef REPLICATION_REPLICA_PEER_ROUTES_H
 #define REPLICATION_REPLICA_PEER_ROUTES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

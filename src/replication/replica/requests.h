@@ -15,7 +15,6 @@
 #ifndef REPLICATION_REPLICA_REQUESTS_H
 #define REPLICATION_REPLICA_REQUESTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

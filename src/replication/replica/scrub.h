@@ -4,8 +4,6 @@
 #ifndef REPLICATION_REPLICA_SCRUB_H
 #define REPLICATION_REPLICA_SCRUB_H
 
-#include <stdbool.h>
-
 #include "replication/replica/consistency_wire.h"
 
 /* Progress and findings of the scrubber, which recomputes the store's digests to detect memory

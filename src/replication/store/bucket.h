@@ -11,7 +11,6 @@
 #ifndef REPLICATION_STORE_BUCKET_H
 #define REPLICATION_STORE_BUCKET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "replication/store/part.h"

@@ -29,8 +29,6 @@
 #ifndef REPLICATION_STORE_COMMAND_H
 #define REPLICATION_STORE_COMMAND_H
 
-#include <stdbool.h>
-
 #include "lib/base/cursor.h"
 #include "replication/store/limits.h"
 #include "replication/store/store.h"

@@ -6,7 +6,6 @@
 #ifndef REPLICATION_STORE_DEDUP_TABLE_H
 #define REPLICATION_STORE_DEDUP_TABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
 #ifndef REPLICATION_STORE_INTERNAL_H
 #define REPLICATION_STORE_INTERNAL_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "lib/base/queue.h"

@@ -3,8 +3,6 @@
 #ifndef REPLICATION_STORE_OBJECTS_H
 #define REPLICATION_STORE_OBJECTS_H
 
-#include <stdbool.h>
-
 #include "replication/store/store.h"
 #include "replication/store/stream.h"
 

@@ -11,7 +11,6 @@
 #ifndef REPLICATION_STORE_PART_H
 #define REPLICATION_STORE_PART_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef REPLICATION_STORE_PRINCIPALS_H
 #define REPLICATION_STORE_PRINCIPALS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -16,8 +16,6 @@
 #ifndef REPLICATION_STORE_RETRY_H
 #define REPLICATION_STORE_RETRY_H
 
-#include <stdbool.h>
-
 #include "replication/store/command.h"
 
 struct store;

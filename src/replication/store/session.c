@@ -1,6 +1,7 @@
 #include "replication/store/session.h"
 
 #include <assert.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -188,8 +189,7 @@ static int64_t session_expiry_ms(const struct object *o)
 	const struct session *session = session_of_const(o);
 	int64_t due;
 
-	if (session->ttl_ms == 0 ||
-	    __builtin_add_overflow(session->active_ms, (int64_t)session->ttl_ms, &due))
+	if (session->ttl_ms == 0 || ckd_add(&due, session->active_ms, (int64_t)session->ttl_ms))
 		return INT64_MAX;
 	return due;
 }

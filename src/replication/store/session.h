@@ -3,8 +3,6 @@
 #ifndef REPLICATION_STORE_SESSION_H
 #define REPLICATION_STORE_SESSION_H
 
-#include <stdbool.h>
-
 #include "replication/store/command.h"
 #include "replication/store/part.h"
 

@@ -17,7 +17,6 @@
 #ifndef REPLICATION_STORE_SNAPSHOT_H
 #define REPLICATION_STORE_SNAPSHOT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

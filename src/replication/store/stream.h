@@ -13,7 +13,6 @@
 #ifndef REPLICATION_STORE_STREAM_H
 #define REPLICATION_STORE_STREAM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #ifndef REPLICATION_STORE_WATCH_H
 #define REPLICATION_STORE_WATCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/queue.h"

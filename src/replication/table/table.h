@@ -7,8 +7,6 @@
 #ifndef REPLICATION_TABLE_TABLE_H
 #define REPLICATION_TABLE_TABLE_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 struct store;

@@ -2,7 +2,6 @@
 #ifndef TELEMETRY_AUDIT_ALLOWANCE_H
 #define TELEMETRY_AUDIT_ALLOWANCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { ALLOWANCE_BUCKETS = 8192 };

@@ -3,7 +3,6 @@
 #ifndef TELEMETRY_AUDIT_CALL_RECORD_H
 #define TELEMETRY_AUDIT_CALL_RECORD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

@@ -2,8 +2,6 @@
 #ifndef TELEMETRY_AUDIT_LINE_FILTER_H
 #define TELEMETRY_AUDIT_LINE_FILTER_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/calendar.h"
 #include "lib/base/json.h"

@@ -4,7 +4,6 @@
 #ifndef TELEMETRY_AUDIT_REDACT_H
 #define TELEMETRY_AUDIT_REDACT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

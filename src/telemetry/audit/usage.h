@@ -2,7 +2,6 @@
 #ifndef TELEMETRY_AUDIT_USAGE_H
 #define TELEMETRY_AUDIT_USAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

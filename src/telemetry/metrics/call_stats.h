@@ -3,7 +3,6 @@
 #ifndef TELEMETRY_METRICS_CALL_STATS_H
 #define TELEMETRY_METRICS_CALL_STATS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,8 +2,6 @@
 #ifndef TELEMETRY_METRICS_EXPOSITION_H
 #define TELEMETRY_METRICS_EXPOSITION_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "telemetry/metrics/metrics.h"
 #include "telemetry/metrics/metrics_table.h"

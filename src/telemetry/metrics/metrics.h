@@ -10,7 +10,6 @@
 #ifndef TELEMETRY_METRICS_METRICS_H
 #define TELEMETRY_METRICS_METRICS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef TELEMETRY_METRICS_UPSTREAM_STATS_H
 #define TELEMETRY_METRICS_UPSTREAM_STATS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "telemetry/metrics/histogram.h"

@@ -4,7 +4,6 @@
 #ifndef TELEMETRY_TRACE_CONFIG_H
 #define TELEMETRY_TRACE_CONFIG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

@@ -2,7 +2,6 @@
 #ifndef TELEMETRY_TRACE_CONTEXT_H
 #define TELEMETRY_TRACE_CONTEXT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum {

@@ -3,7 +3,6 @@
 #ifndef TELEMETRY_TRACE_SPAN_H
 #define TELEMETRY_TRACE_SPAN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef UPSTREAM_AUTH_CLIENT_CERTIFICATE_H
 #define UPSTREAM_AUTH_CLIENT_CERTIFICATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Read a PEM certificate chain and its unencrypted key, which may be the same file. If they differ

@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_AUTH_SECRETS_H
 #define UPSTREAM_AUTH_SECRETS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/json.h"

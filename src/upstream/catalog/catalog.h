@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_CATALOG_CATALOG_H
 #define UPSTREAM_CATALOG_CATALOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"

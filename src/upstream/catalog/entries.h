@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_CATALOG_ENTRIES_H
 #define UPSTREAM_CATALOG_ENTRIES_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "mcp/catalog.h"
 

@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_CATALOG_INSTRUCTIONS_H
 #define UPSTREAM_CATALOG_INSTRUCTIONS_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "mcp/protocol.h"

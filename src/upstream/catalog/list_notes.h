@@ -4,8 +4,6 @@
 #ifndef UPSTREAM_CATALOG_LIST_NOTES_H
 #define UPSTREAM_CATALOG_LIST_NOTES_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 

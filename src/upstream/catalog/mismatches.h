@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_CATALOG_MISMATCHES_H
 #define UPSTREAM_CATALOG_MISMATCHES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

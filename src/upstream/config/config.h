@@ -2,7 +2,6 @@
 #ifndef UPSTREAM_CONFIG_CONFIG_H
 #define UPSTREAM_CONFIG_CONFIG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,8 +3,6 @@
 #ifndef UPSTREAM_CONFIG_ENTRY_H
 #define UPSTREAM_CONFIG_ENTRY_H
 
-#include <stdbool.h>
-
 #include "lib/base/error_list.h"
 #include "lib/base/json.h"
 #include "lib/base/status.h"

@@ -2,7 +2,6 @@
 #ifndef UPSTREAM_CONFIG_FILE_H
 #define UPSTREAM_CONFIG_FILE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

@@ -6,8 +6,6 @@
 #ifndef UPSTREAM_CONFIG_FINDINGS_H
 #define UPSTREAM_CONFIG_FINDINGS_H
 
-#include <stdbool.h>
-
 #include "lib/base/error_list.h"
 #include "upstream/core/ops.h"
 

@@ -4,7 +4,6 @@
 #ifndef UPSTREAM_CONFIG_GRANTS_H
 #define UPSTREAM_CONFIG_GRANTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/json.h"

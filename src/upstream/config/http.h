@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_CONFIG_HTTP_H
 #define UPSTREAM_CONFIG_HTTP_H
 
-#include <stdbool.h>
-
 #include "lib/base/error_list.h"
 #include "lib/base/json.h"
 

@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_CONFIG_LITERALS_H
 #define UPSTREAM_CONFIG_LITERALS_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* Return whether a borrowed entry, which need not be valid, has such a value. */

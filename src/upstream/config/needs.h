@@ -4,7 +4,6 @@
 #ifndef UPSTREAM_CONFIG_NEEDS_H
 #define UPSTREAM_CONFIG_NEEDS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/error_list.h"

@@ -1,6 +1,5 @@
 #include "upstream/config/pin_form.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

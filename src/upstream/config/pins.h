@@ -16,7 +16,6 @@
 #ifndef UPSTREAM_CONFIG_PINS_H
 #define UPSTREAM_CONFIG_PINS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/error_list.h"

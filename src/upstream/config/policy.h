@@ -2,7 +2,6 @@
 #ifndef UPSTREAM_CONFIG_POLICY_H
 #define UPSTREAM_CONFIG_POLICY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/error_list.h"

@@ -6,7 +6,6 @@
 #ifndef UPSTREAM_CONFIG_ROTATION_H
 #define UPSTREAM_CONFIG_ROTATION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

@@ -6,8 +6,6 @@
 #ifndef UPSTREAM_CONFIG_SECRET_MASK_H
 #define UPSTREAM_CONFIG_SECRET_MASK_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "upstream/config/secret_text.h"

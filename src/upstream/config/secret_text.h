@@ -10,8 +10,6 @@
 #ifndef UPSTREAM_CONFIG_SECRET_TEXT_H
 #define UPSTREAM_CONFIG_SECRET_TEXT_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 

@@ -4,7 +4,6 @@
 #define UPSTREAM_CONFIG_SHARED_SECRET_H
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "lib/base/json.h"

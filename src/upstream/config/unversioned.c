@@ -2,7 +2,6 @@
 
 #include <fnmatch.h>
 #include <regex.h>
-#include <stdbool.h>
 #include <string.h>
 
 #define NAME "[A-Za-z0-9][A-Za-z0-9._-]*"

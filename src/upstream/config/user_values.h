@@ -8,8 +8,6 @@
 #ifndef UPSTREAM_CONFIG_USER_VALUES_H
 #define UPSTREAM_CONFIG_USER_VALUES_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/error_list.h"
 #include "lib/base/json.h"

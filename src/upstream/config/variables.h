@@ -5,7 +5,6 @@
 #ifndef UPSTREAM_CONFIG_VARIABLES_H
 #define UPSTREAM_CONFIG_VARIABLES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"

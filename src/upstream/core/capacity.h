@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_CORE_CAPACITY_H
 #define UPSTREAM_CORE_CAPACITY_H
 
-#include <stdbool.h>
-
 /* This node's capacity for a new instance of an upstream. The values are sent to other nodes. */
 enum upstream_capacity {
 	UPSTREAM_HAS_ROOM,       /* an instance can start without displacing another */

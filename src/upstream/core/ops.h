@@ -2,7 +2,6 @@
 #ifndef UPSTREAM_CORE_OPS_H
 #define UPSTREAM_CORE_OPS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

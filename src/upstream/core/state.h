@@ -2,7 +2,6 @@
 #ifndef UPSTREAM_CORE_STATE_H
 #define UPSTREAM_CORE_STATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -4,7 +4,6 @@
 #ifndef UPSTREAM_DIAGNOSTICS_ADVICE_H
 #define UPSTREAM_DIAGNOSTICS_ADVICE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/json.h"

@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_DIAGNOSTICS_CALL_WINDOW_H
 #define UPSTREAM_DIAGNOSTICS_CALL_WINDOW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -1,7 +1,6 @@
 #include "upstream/diagnostics/crash_summary.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_DIAGNOSTICS_FAILURE_SOURCES_H
 #define UPSTREAM_DIAGNOSTICS_FAILURE_SOURCES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { FAILURE_SOURCES_MAX = 3 };

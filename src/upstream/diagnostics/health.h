@@ -2,7 +2,6 @@
 #ifndef UPSTREAM_DIAGNOSTICS_HEALTH_H
 #define UPSTREAM_DIAGNOSTICS_HEALTH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

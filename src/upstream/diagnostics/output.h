@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_DIAGNOSTICS_OUTPUT_H
 #define UPSTREAM_DIAGNOSTICS_OUTPUT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -18,7 +18,6 @@
 #ifndef UPSTREAM_DIAGNOSTICS_STREAK_H
 #define UPSTREAM_DIAGNOSTICS_STREAK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

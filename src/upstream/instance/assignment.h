@@ -2,7 +2,6 @@
 #ifndef UPSTREAM_INSTANCE_ASSIGNMENT_H
 #define UPSTREAM_INSTANCE_ASSIGNMENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "upstream/core/options.h"

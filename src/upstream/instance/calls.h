@@ -12,7 +12,6 @@
 #ifndef UPSTREAM_INSTANCE_CALLS_H
 #define UPSTREAM_INSTANCE_CALLS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

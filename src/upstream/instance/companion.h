@@ -7,8 +7,6 @@
 #ifndef UPSTREAM_INSTANCE_COMPANION_H
 #define UPSTREAM_INSTANCE_COMPANION_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 struct instance;

@@ -3,8 +3,6 @@
 #ifndef UPSTREAM_INSTANCE_CREDENTIAL_H
 #define UPSTREAM_INSTANCE_CREDENTIAL_H
 
-#include <stdbool.h>
-
 struct affinity_key;
 struct call;
 struct upstream;

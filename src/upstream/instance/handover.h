@@ -7,8 +7,6 @@
 #ifndef UPSTREAM_INSTANCE_HANDOVER_H
 #define UPSTREAM_INSTANCE_HANDOVER_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 struct instance;

@@ -2,7 +2,6 @@
 #ifndef UPSTREAM_INSTANCE_INSTANCE_H
 #define UPSTREAM_INSTANCE_INSTANCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

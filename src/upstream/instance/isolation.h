@@ -4,7 +4,6 @@
 #ifndef UPSTREAM_INSTANCE_ISOLATION_H
 #define UPSTREAM_INSTANCE_ISOLATION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "mcp/client/client.h"

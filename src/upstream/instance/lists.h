@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_INSTANCE_LISTS_H
 #define UPSTREAM_INSTANCE_LISTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

@@ -14,8 +14,6 @@
 #ifndef UPSTREAM_INSTANCE_LOGIN_H
 #define UPSTREAM_INSTANCE_LOGIN_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "mcp/effect.h"
 

@@ -4,7 +4,6 @@
 #ifndef UPSTREAM_INSTANCE_MEMORY_H
 #define UPSTREAM_INSTANCE_MEMORY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct instance;

@@ -13,8 +13,6 @@
 #ifndef UPSTREAM_INSTANCE_PINNING_H
 #define UPSTREAM_INSTANCE_PINNING_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "mcp/upstream_lists.h"
 

@@ -30,7 +30,6 @@
 #ifndef UPSTREAM_INSTANCE_REMOTE_SESSION_H
 #define UPSTREAM_INSTANCE_REMOTE_SESSION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

@@ -10,7 +10,6 @@
 #ifndef UPSTREAM_INSTANCE_SCHEDULE_H
 #define UPSTREAM_INSTANCE_SCHEDULE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/queue.h"

@@ -8,7 +8,6 @@
 #ifndef UPSTREAM_INSTANCE_STATE_LOSS_H
 #define UPSTREAM_INSTANCE_STATE_LOSS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct call;

@@ -3,8 +3,6 @@
 #ifndef UPSTREAM_INSTANCE_SUBSCRIPTIONS_H
 #define UPSTREAM_INSTANCE_SUBSCRIPTIONS_H
 
-#include <stdbool.h>
-
 struct instance;
 
 /* Subscribe a principal to updates of the upstream resource uri, or unsubscribe it. This may drop

@@ -12,7 +12,6 @@
 #ifndef UPSTREAM_INSTANCE_THROTTLE_H
 #define UPSTREAM_INSTANCE_THROTTLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

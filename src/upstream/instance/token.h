@@ -6,8 +6,6 @@
 #ifndef UPSTREAM_INSTANCE_TOKEN_H
 #define UPSTREAM_INSTANCE_TOKEN_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "upstream/core/user_credential.h"
 

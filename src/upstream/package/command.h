@@ -9,7 +9,6 @@
 #ifndef UPSTREAM_PACKAGE_COMMAND_H
 #define UPSTREAM_PACKAGE_COMMAND_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum {

@@ -11,7 +11,6 @@
 #ifndef UPSTREAM_PACKAGE_PACKAGE_H
 #define UPSTREAM_PACKAGE_PACKAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "upstream/config/config.h"

@@ -3,8 +3,6 @@
 #ifndef UPSTREAM_PACKAGE_RECIPE_H
 #define UPSTREAM_PACKAGE_RECIPE_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "upstream/package/command.h"
 

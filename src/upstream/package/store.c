@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -49,7 +48,7 @@ static const char *const installer_files[] = {PACKAGE_NPM_CACHE,
                                               IN_HOME(".config/uv"),
                                               IN_HOME(".local/share/uv/credentials")};
 
-static _Noreturn void fail(const char *operation, const char *path)
+[[noreturn]] static void fail(const char *operation, const char *path)
 {
 	(void)fprintf(stderr, "cannot %s %s: %s; check upstream_home_dir\n", operation, path,
 	              strerror(errno));
@@ -63,7 +62,7 @@ static void enter_new_directory(const char *path)
 }
 
 /* Report the installation in the working directory, and exit. */
-static _Noreturn void report(json_t *description)
+[[noreturn]] static void report(json_t *description)
 {
 	char directory[PATH_MAX];
 
@@ -105,7 +104,7 @@ static DIR *open_packages(void)
 }
 
 /* An upstream installs one version at a time, so its incomplete ones have been abandoned. */
-static _Noreturn void find(const char *prefix, bool reuse)
+[[noreturn]] static void find(const char *prefix, bool reuse)
 {
 	DIR *stream = open_packages();
 	unsigned long complete = 0;
@@ -164,7 +163,7 @@ static void discard_installer_files(const char *directory)
 	sandbox_discard("../..", DISCARDED);
 }
 
-static _Noreturn void commit(const char *directory, const char *name, const char *program)
+[[noreturn]] static void commit(const char *directory, const char *name, const char *program)
 {
 	json_t *description;
 	int fd;
@@ -189,7 +188,7 @@ static _Noreturn void commit(const char *directory, const char *name, const char
 	report(load_description("."));
 }
 
-static _Noreturn void prune(char *const *kept)
+[[noreturn]] static void prune(char *const *kept)
 {
 	const time_t retention_s = (time_t)SANDBOX_HOME_RETENTION_DAYS * 24 * 3600;
 	DIR *stream = open_packages();

@@ -23,6 +23,6 @@
 #define PACKAGE_FILES        "files"
 
 /* Run as the helper, with the NULL-terminated command line argv. */
-_Noreturn void package_store_main(char **argv);
+[[noreturn]] void package_store_main(char **argv);
 
 #endif

@@ -31,7 +31,6 @@
 #ifndef UPSTREAM_PROCESS_CGROUP_TREE_H
 #define UPSTREAM_PROCESS_CGROUP_TREE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -128,7 +128,7 @@ static void wait_for_exit(int pidfd, int timeout_ms)
 	(void)close(pidfd);
 }
 
-static _Noreturn void execute_engine(char *const *engine, char *words)
+[[noreturn]] static void execute_engine(char *const *engine, char *words)
 {
 	char *argv[CONTAINER_ARGV_SIZE] = {engine[0]};
 	size_t n = 1;

@@ -12,8 +12,6 @@
 #ifndef UPSTREAM_PROCESS_CONTAINER_H
 #define UPSTREAM_PROCESS_CONTAINER_H
 
-#include <stdbool.h>
-
 #include "upstream/config/config.h"
 
 /* argv[0] of the reaper, which is the node's own program. */
@@ -37,6 +35,6 @@ bool container_run_prepare(struct container_run *run, char *const *argv, const c
                            bool sandboxed);
 
 /* Run as the reaper, with container_run.reaper_argv. Reports a failure on stderr. */
-_Noreturn void container_reaper_main(char **argv);
+[[noreturn]] void container_reaper_main(char **argv);
 
 #endif

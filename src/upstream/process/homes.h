@@ -4,7 +4,6 @@
 #ifndef UPSTREAM_PROCESS_HOMES_H
 #define UPSTREAM_PROCESS_HOMES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

@@ -11,8 +11,6 @@
 #ifndef UPSTREAM_PROCESS_PATH_WARNINGS_H
 #define UPSTREAM_PROCESS_PATH_WARNINGS_H
 
-#include <stdbool.h>
-
 struct upstream_file;
 struct upstream_set;
 

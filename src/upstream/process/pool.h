@@ -9,7 +9,6 @@
 #ifndef UPSTREAM_PROCESS_POOL_H
 #define UPSTREAM_PROCESS_POOL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -16,7 +16,6 @@
 #ifndef UPSTREAM_PROCESS_QUOTAS_H
 #define UPSTREAM_PROCESS_QUOTAS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

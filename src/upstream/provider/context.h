@@ -7,8 +7,6 @@
 #ifndef UPSTREAM_PROVIDER_CONTEXT_H
 #define UPSTREAM_PROVIDER_CONTEXT_H
 
-#include <stdbool.h>
-
 #include "auth/identity/caller.h"
 #include "lib/base/json.h"
 

@@ -5,8 +5,6 @@
 #ifndef UPSTREAM_PROVIDER_PROVIDER_H
 #define UPSTREAM_PROVIDER_PROVIDER_H
 
-#include <stdbool.h>
-
 #include "lib/base/cursor.h"
 #include "lib/base/json.h"
 #include "mcp/jsonrpc.h"

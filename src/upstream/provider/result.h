@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_PROVIDER_RESULT_H
 #define UPSTREAM_PROVIDER_RESULT_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/cursor.h"
 #include "mcp/catalog.h"

@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_SANDBOX_ATTRIBUTES_H
 #define UPSTREAM_SANDBOX_ATTRIBUTES_H
 
-#include <stdbool.h>
-
 #include "upstream/sandbox/caller.h"
 
 enum { DESCRIPTOR_PATH_MAX = 32 };

@@ -6,7 +6,6 @@
 #ifndef UPSTREAM_SANDBOX_CALLER_H
 #define UPSTREAM_SANDBOX_CALLER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

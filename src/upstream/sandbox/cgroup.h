@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_SANDBOX_CGROUP_H
 #define UPSTREAM_SANDBOX_CGROUP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/status.h"

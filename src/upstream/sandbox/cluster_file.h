@@ -3,8 +3,6 @@
 #ifndef UPSTREAM_SANDBOX_CLUSTER_FILE_H
 #define UPSTREAM_SANDBOX_CLUSTER_FILE_H
 
-#include <stdbool.h>
-
 #include "upstream/sandbox/network.h"
 
 /* Return a new close-on-exec descriptor, or -1 with errno set. It cannot be read until it has been

@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_SANDBOX_DESTINATIONS_H
 #define UPSTREAM_SANDBOX_DESTINATIONS_H
 
-#include <stdbool.h>
-
 #include "upstream/sandbox/attributes.h"
 #include "upstream/sandbox/caller.h"
 #include "upstream/sandbox/network.h"

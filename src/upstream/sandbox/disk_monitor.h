@@ -21,6 +21,6 @@
 #define DISK_MONITOR_EVERYONE "*"
 
 /* Run as the monitor of the directory homes, which need not exist yet. */
-_Noreturn void disk_monitor_main(const char *homes, const char *data_dir);
+[[noreturn]] void disk_monitor_main(const char *homes, const char *data_dir);
 
 #endif

@@ -7,7 +7,6 @@
 #define UPSTREAM_SANDBOX_HELD_FILES_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -15,7 +15,6 @@
 #define UPSTREAM_SANDBOX_HOME_ENTRY_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The SANDBOX_OWNER_ID. */

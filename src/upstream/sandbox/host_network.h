@@ -2,8 +2,6 @@
 #ifndef UPSTREAM_SANDBOX_HOST_NETWORK_H
 #define UPSTREAM_SANDBOX_HOST_NETWORK_H
 
-#include <stdbool.h>
-
 #include "upstream/sandbox/network.h"
 
 enum { DNS_PORT = 53 };

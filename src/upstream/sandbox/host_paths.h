@@ -3,8 +3,6 @@
 #ifndef UPSTREAM_SANDBOX_HOST_PATHS_H
 #define UPSTREAM_SANDBOX_HOST_PATHS_H
 
-#include <stdbool.h>
-
 /* Levels between a script and the manifest of its project. */
 enum { PROJECT_DEPTH_MAX = 3 };
 

@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_SANDBOX_INTERNAL_H
 #define UPSTREAM_SANDBOX_INTERNAL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"
@@ -60,7 +59,7 @@ struct private_dirs {
 enum { EXIT_CANNOT_EXECUTE = 126, EXIT_NOT_FOUND = 127 }; /* as in the shell */
 
 /* Write a printf-style message to stderr and exit with code 126. */
-_Noreturn void launcher_fail(const char *fmt, ...) PRINTF(1, 2);
+[[noreturn]] void launcher_fail(const char *fmt, ...) PRINTF(1, 2);
 /* Return a new printf-style string. */
 char *launcher_format(const char *fmt, ...) PRINTF(1, 2);
 /* Append item to list, without copying it. */

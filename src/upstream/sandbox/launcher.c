@@ -316,8 +316,8 @@ static void set_java_directories(struct string_list *env, const char *command)
 	}
 }
 
-static _Noreturn void execute(const char *program, char *const *argv, char *const *env,
-                              rlim_t memory)
+[[noreturn]] static void execute(const char *program, char *const *argv, char *const *env,
+                                 rlim_t memory)
 {
 	int error;
 
@@ -335,7 +335,7 @@ static _Noreturn void execute(const char *program, char *const *argv, char *cons
 	_exit(EXIT_NOT_FOUND);
 }
 
-static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *policy, char **argv)
+[[noreturn]] static void launch(struct ruleset *r, const struct sandbox_policy *policy, char **argv)
 {
 	struct private_dirs dirs = home_open(policy);
 	struct string_list env = command_environment(policy);

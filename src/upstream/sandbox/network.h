@@ -6,7 +6,6 @@
 #ifndef UPSTREAM_SANDBOX_NETWORK_H
 #define UPSTREAM_SANDBOX_NETWORK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 #ifndef UPSTREAM_SANDBOX_PACKAGE_HOME_H
 #define UPSTREAM_SANDBOX_PACKAGE_HOME_H
 
-#include <stdbool.h>
 #include <sys/stat.h>
 
 /* A link in the home to the tree that it shows. It is created last. */

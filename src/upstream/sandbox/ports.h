@@ -14,8 +14,6 @@
 #ifndef UPSTREAM_SANDBOX_PORTS_H
 #define UPSTREAM_SANDBOX_PORTS_H
 
-#include <stdbool.h>
-
 #include "upstream/sandbox/destinations.h"
 
 enum { PORTS_RANGE_OPTION = 51 }; /* IP_LOCAL_PORT_RANGE of Linux 6.3 (ip(7)) */

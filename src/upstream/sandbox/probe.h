@@ -20,6 +20,6 @@ enum sandbox_probe_result {
 enum sandbox_probe_result sandbox_probe_run(unsigned abi, char ret_text[SANDBOX_PROBE_TEXT_MAX]);
 
 /* Run as the attacking process. */
-_Noreturn void sandbox_probe_main(void);
+[[noreturn]] void sandbox_probe_main(void);
 
 #endif

@@ -114,6 +114,6 @@ void sandbox_discard(const char *homes, const char *path);
  * that follow. On failure, writes the cause to stderr and exits with code 126 or 127. Without
  * argv[1], deletes what has expired in SANDBOX_HOMES, and the entries of removed users. It reads
  * those from stdin, as lines with a SANDBOX_OWNER_ID, a space and a SANDBOX_REMOVAL. */
-_Noreturn void sandbox_launcher_main(char **argv);
+[[noreturn]] void sandbox_launcher_main(char **argv);
 
 #endif

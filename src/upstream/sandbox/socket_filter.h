@@ -3,8 +3,6 @@
 #ifndef UPSTREAM_SANDBOX_SOCKET_FILTER_H
 #define UPSTREAM_SANDBOX_SOCKET_FILTER_H
 
-#include <stdbool.h>
-
 #include "upstream/sandbox/network.h"
 
 /* Set whether sandboxes discard what a socket sends from now on (lib/base/hop_limit.h). Everything

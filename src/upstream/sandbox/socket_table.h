@@ -6,7 +6,6 @@
 #ifndef UPSTREAM_SANDBOX_SOCKET_TABLE_H
 #define UPSTREAM_SANDBOX_SOCKET_TABLE_H
 
-#include <stdbool.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 

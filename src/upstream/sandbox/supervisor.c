@@ -108,7 +108,7 @@ static long handle_call(const struct caller *caller, const struct destinations *
 }
 
 /* The node then kills the process group, with everything that the command left behind. */
-static _Noreturn void exit_like(int status)
+[[noreturn]] static void exit_like(int status)
 {
 	sigset_t fatal;
 
@@ -141,8 +141,8 @@ static void handle_signal(int signals, pid_t command)
 	}
 }
 
-static _Noreturn void supervise(struct pollfd *fds, pid_t command,
-                                const struct destinations *destinations)
+[[noreturn]] static void supervise(struct pollfd *fds, pid_t command,
+                                   const struct destinations *destinations)
 {
 	bool holds_sockets = false;
 	time_t swept_s = 0;

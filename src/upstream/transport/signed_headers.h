@@ -7,8 +7,6 @@
 #ifndef UPSTREAM_TRANSPORT_SIGNED_HEADERS_H
 #define UPSTREAM_TRANSPORT_SIGNED_HEADERS_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 #include "upstream/core/state.h"
 

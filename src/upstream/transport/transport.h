@@ -3,7 +3,6 @@
 #ifndef UPSTREAM_TRANSPORT_TRANSPORT_H
 #define UPSTREAM_TRANSPORT_TRANSPORT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

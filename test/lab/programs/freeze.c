@@ -3,7 +3,6 @@
  *
  * The thread is stopped while it waits for events. Anywhere else it may hold a lock, such as the
  * allocator's, and the process's other threads would stall too. */
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/ptrace.h>

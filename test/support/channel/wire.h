@@ -20,7 +20,6 @@
 #ifndef CHANNEL_WIRE_H
 #define CHANNEL_WIRE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

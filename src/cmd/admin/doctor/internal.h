@@ -2,8 +2,6 @@
 #ifndef CMD_ADMIN_DOCTOR_INTERNAL_H
 #define CMD_ADMIN_DOCTOR_INTERNAL_H
 
-#include <stdbool.h>
-
 #include "cmd/admin/doctor/doctor.h"
 #include "lib/base/json.h"
 #include "node/cli/cli.h"

@@ -2,7 +2,6 @@
 #ifndef CMD_ADMIN_TIMELINE_DOWNTIME_H
 #define CMD_ADMIN_TIMELINE_DOWNTIME_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

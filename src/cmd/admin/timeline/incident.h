@@ -12,7 +12,6 @@
 #ifndef CMD_ADMIN_TIMELINE_INCIDENT_H
 #define CMD_ADMIN_TIMELINE_INCIDENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"

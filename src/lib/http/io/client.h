@@ -7,7 +7,6 @@
 #ifndef LIB_HTTP_IO_CLIENT_H
 #define LIB_HTTP_IO_CLIENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,8 +5,6 @@
 #ifndef LIB_HTTP_IO_COOKIES_H
 #define LIB_HTTP_IO_COOKIES_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 enum { COOKIE_JAR_MAX = 50 /* further cookies are ignored; libcurl limits each to 4 KiB */ };

@@ -10,7 +10,6 @@
 #ifndef LIB_HTTP_IO_PROXY_H
 #define LIB_HTTP_IO_PROXY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/address.h"

@@ -2,8 +2,6 @@
 #ifndef LIB_HTTP_IO_PROXY_ENV_H
 #define LIB_HTTP_IO_PROXY_ENV_H
 
-#include <stdbool.h>
-
 /* Return whether HTTPS_PROXY or ALL_PROXY is set, in either case. */
 bool proxy_env_covers_https(void);
 /* Return whether HTTP_PROXY is set, in either case. */

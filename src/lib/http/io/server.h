@@ -24,7 +24,6 @@
 #ifndef LIB_HTTP_IO_SERVER_H
 #define LIB_HTTP_IO_SERVER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

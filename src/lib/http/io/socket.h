@@ -5,7 +5,6 @@
 #ifndef LIB_HTTP_IO_SOCKET_H
 #define LIB_HTTP_IO_SOCKET_H
 
-#include <stdbool.h>
 #include <uv.h>
 
 #include "lib/http/conn.h"

@@ -1,6 +1,5 @@
 #include "node/feature/account/setup.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "lib/web/html.h"

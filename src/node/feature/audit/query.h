@@ -2,8 +2,6 @@
 #ifndef NODE_FEATURE_AUDIT_QUERY_H
 #define NODE_FEATURE_AUDIT_QUERY_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 

@@ -3,8 +3,6 @@
 #ifndef NODE_FEATURE_AUDIT_SCOPE_H
 #define NODE_FEATURE_AUDIT_SCOPE_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 struct cli;

@@ -2,8 +2,6 @@
 #ifndef NODE_FEATURE_AUDIT_SEARCH_H
 #define NODE_FEATURE_AUDIT_SEARCH_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 

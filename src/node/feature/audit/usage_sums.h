@@ -2,7 +2,6 @@
 #ifndef NODE_FEATURE_AUDIT_USAGE_SUMS_H
 #define NODE_FEATURE_AUDIT_USAGE_SUMS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"

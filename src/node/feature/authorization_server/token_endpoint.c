@@ -21,7 +21,7 @@
 
 enum { CALLS_MAX = 1024, RESEAL_SCAN_US = 1000000, RESEAL_SCAN_ROWS = 1024 };
 
-_Static_assert((int)RECHECK_TIMEOUT_MS <= (int)EXCHANGE_OVERDUE_MS, "a claim outlasts a recheck");
+static_assert((int)RECHECK_TIMEOUT_MS <= (int)EXCHANGE_OVERDUE_MS, "a claim outlasts a recheck");
 
 struct logins {
 	struct frontend *frontend;

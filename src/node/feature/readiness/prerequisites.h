@@ -5,7 +5,6 @@
 #ifndef NODE_FEATURE_READINESS_PREREQUISITES_H
 #define NODE_FEATURE_READINESS_PREREQUISITES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Members exchange these as bit numbers, so only append. */

@@ -2,8 +2,6 @@
 #ifndef NODE_FEATURE_REVISIONS_DISPLAY_H
 #define NODE_FEATURE_REVISIONS_DISPLAY_H
 
-#include <stdbool.h>
-
 #include "lib/base/json.h"
 
 /* Print the result of revision_history() as a table or as JSON. */

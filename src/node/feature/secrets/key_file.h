@@ -8,8 +8,6 @@
 #ifndef NODE_FEATURE_SECRETS_KEY_FILE_H
 #define NODE_FEATURE_SECRETS_KEY_FILE_H
 
-#include <stdbool.h>
-
 #include "auth/vault/keyring.h"
 #include "gateway/core/sealing.h"
 

@@ -5,8 +5,6 @@
 #ifndef NODE_FEATURE_SECRETS_SHARED_H
 #define NODE_FEATURE_SECRETS_SHARED_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/status.h"

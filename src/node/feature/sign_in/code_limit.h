@@ -7,7 +7,6 @@
 #ifndef NODE_FEATURE_SIGN_IN_CODE_LIMIT_H
 #define NODE_FEATURE_SIGN_IN_CODE_LIMIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The budgets that a code has been charged to. Zero-initialize it. */

@@ -10,8 +10,6 @@
 #ifndef NODE_FEATURE_UPSTREAM_OAUTH_GRANTS_H
 #define NODE_FEATURE_UPSTREAM_OAUTH_GRANTS_H
 
-#include <stdbool.h>
-
 #include "auth/upstream_oauth/grant.h"
 #include "lib/base/json.h"
 

@@ -6,8 +6,6 @@
 #ifndef NODE_FEATURE_UPSTREAM_OAUTH_LINK_H
 #define NODE_FEATURE_UPSTREAM_OAUTH_LINK_H
 
-#include <stdbool.h>
-
 #include "lib/base/buf.h"
 
 #define CONNECT_PATH "/connect"

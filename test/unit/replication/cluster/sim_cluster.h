@@ -16,7 +16,6 @@
 #ifndef SIM_CLUSTER_H
 #define SIM_CLUSTER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef SIM_RAFT_H
 #define SIM_RAFT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,8 +3,6 @@
 #ifndef UNIT_STORE_MODEL_H
 #define UNIT_STORE_MODEL_H
 
-#include <stdbool.h>
-
 #include "lib/base/prng.h"
 #include "replication/store/command.h"
 #include "replication/store/limits.h"

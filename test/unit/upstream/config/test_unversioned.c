@@ -1,5 +1,4 @@
 /* Tests for the part of a command line that personal secrets are bound to. */
-#include <stdbool.h>
 
 #include "testing.h"
 #include "upstream/config/unversioned.h"

@@ -49,7 +49,7 @@ static struct {
 	char failure[512];
 } f;
 
-static _Thread_local unsigned certificates_created;
+static thread_local unsigned certificates_created;
 
 uint64_t __wrap_uv_now(const uv_loop_t *loop);
 curl_version_info_data *__wrap_curl_version_info(CURLversion version);
