@@ -45,7 +45,10 @@ coverage) # tools/coverage.sh explains the options
 	options=(-Dunit_tests=enabled -Dhold_points=true -Dbuildtype=plain "-Dc_link_args=[$profile]"
 		"-Dc_args=[$profile, '-fcoverage-mapping', '-fprofile-update=atomic', '-mllvm', '-runtime-counter-relocation']")
 	;;
-lint) targets=(build.ninja) ;; # the linters need only the list of tests
+lint) # the linters need only the list of tests, and options that clang-tidy understands
+	CC=clang-22
+	targets=(build.ninja)
+	;;
 *)
 	echo "build: unknown kind $kind" >&2
 	exit 64

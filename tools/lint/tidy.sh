@@ -6,5 +6,6 @@ set -eu
 build=$(realpath "$1")
 cd "$(dirname "$0")/../.."
 clang-tidy-22 --version
+# The analyzer does not know C23's form of va_start(), and would call every list uninitialized.
 tools/lint/new-files.sh '*.c' | xargs --no-run-if-empty -P "${JOBS:-2}" -n 1 \
-	clang-tidy-22 --quiet -p "$build" --extra-arg=-Wno-unknown-warning-option
+	clang-tidy-22 --quiet -p "$build" --extra-arg=-D__builtin_c23_va_start=__builtin_va_start

@@ -45,6 +45,7 @@ static bool is_in_path(const char *program, const char *search_path)
 {
 	char path[PATH_MAX];
 
+	/* NOLINTNEXTLINE(clang-analyzer-security.ArrayBound): strcspn() stays in the string */
 	for (const char *at = search_path; at != NULL && *at != '\0'; at += *at == ':') {
 		const size_t len = strcspn(at, ":");
 

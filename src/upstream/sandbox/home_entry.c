@@ -214,6 +214,7 @@ static bool enter_directory(struct walk *walk, int parent_fd, const char *name)
 /* Return whether the file is the user's, or may be or hold one. */
 static bool visit(struct walk *walk, int parent_fd, const char *name, struct stat *st)
 {
+	/* NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions): dirfd() cannot fail on Linux */
 	if (fstatat(parent_fd, name, st, AT_SYMLINK_NOFOLLOW) != 0)
 		return errno != ENOENT;
 	if (S_ISDIR(st->st_mode))

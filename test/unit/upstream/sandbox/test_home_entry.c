@@ -27,8 +27,8 @@ static void make_file(const char *path, time_t written_s)
 	const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR);
 
 	assert_true(fd >= 0);
-	assert_int_equal(futimens(fd, times), 0);
 	assert_int_equal(close(fd), 0);
+	assert_int_equal(utimensat(AT_FDCWD, path, times, 0), 0);
 }
 
 static void make_entry(bool is_placed)
