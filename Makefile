@@ -72,8 +72,7 @@ help-all: ## list all targets, including longer tests, drills, benchmarks and re
 	@$(call describe,[a-z0-9-]+)
 
 deps: ## install missing packages for the build and the demo (Debian 12 and 13, root or sudo)
-	@tools/deps/ensure.sh tools/deps/packages.txt
-	@tools/compiler.sh --install tools/deps/packages-clang.txt
+	@tools/deps/ensure.sh tools/deps/packages.txt $$(tools/compiler.sh --if-clang tools/deps/packages-clang.txt)
 ifdef CROSS_ROOT
 	@tools/deps/ensure.sh tools/deps/packages-$(ARCH).txt
 	@tools/deps/cross-root.sh $(ARCH) "$(CROSS_ROOT)"
@@ -81,8 +80,7 @@ endif
 	@tools/deps/static-libraries.sh
 
 deps-test: deps ## also install those for `make test` and `make check`
-	@tools/deps/ensure.sh tools/deps/packages-test.txt
-	@tools/compiler.sh --install tools/deps/packages-clang-test.txt
+	@tools/deps/ensure.sh tools/deps/packages-test.txt $$(tools/compiler.sh --if-clang tools/deps/packages-clang-test.txt)
 	@tools/deps/node.sh
 
 deps-lint: deps ## also install those for `make lint` and `make format`

@@ -2,10 +2,9 @@
 # Prints the command of the C compiler: CC if that is set, or else the first of `cc`, GCC 16 and
 # Clang 22 that is new enough for meson.build. Exits with 1 if there is none.
 #
-# Debian 12 and 13 have only the last. `compiler.sh --install LIST...` prints nothing, and installs
-# the packages of those lists if the choice falls on it.
+# Debian 12 and 13 have only the last. `compiler.sh --if-clang LIST` prints the name of that list of
+# packages instead, but only if the choice falls on it.
 set -eu
-cd "$(dirname "$0")/.."
 FALLBACK=clang-22
 
 is_new_enough() {
@@ -21,9 +20,8 @@ choose() {
 }
 
 compiler=$(choose)
-if [ "${1:-}" = --install ]; then
-	shift
-	[ "$compiler" != $FALLBACK ] || tools/deps/ensure.sh "$@"
+if [ "${1:-}" = --if-clang ]; then
+	[ "$compiler" != $FALLBACK ] || echo "$2"
 elif [ "$compiler" = $FALLBACK ] && ! command -v $FALLBACK >/dev/null; then
 	echo "build: erlmcp needs GCC 16 or Clang 22: run make deps, or name the compiler in CC" >&2
 	exit 1

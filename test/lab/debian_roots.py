@@ -32,14 +32,14 @@ def output_of(*command):
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
-def mirror():
+def mirror(label="Debian"):
     """Return the address from which this machine installs Debian's packages."""
     return output_of(
         "apt-get",
         "indextargets",
         "--format",
         "$(REPO_URI)",
-        "Label: Debian",
+        f"Label: {label}",
         "Identifier: Packages",
     ).split()[0]
 
@@ -71,8 +71,15 @@ def create(target, suite, *options):
                 suite,
                 partial,
                 *(
-                    f"deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror()} {name} main"
-                    for name in (suite, f"{suite}-updates")
+                    f"deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {url} {name} main"
+                    for url, name in (
+                        (mirror(), suite),
+                        (mirror(), f"{suite}-updates"),
+                        (
+                            mirror("Debian-Security"),
+                            f"{suite}-security",
+                        ),  # has Debian 12's Clang 22
+                    )
                 ),
             ],
             check=True,

@@ -36,7 +36,7 @@ SIGN_PACKAGES = r"""
 def packages():
     lists = (
         pathlib.Path(TOP, "tools", "deps", f"packages{name}.txt")
-        for name in ("", "-image", "-node", "-haproxy")
+        for name in ("", "-clang", "-image", "-node", "-haproxy")
     )
     names = [name for path in lists for name in re.findall(r"(?m)^[a-z][^\s|]*", path.read_text())]
     return [*names, "libraft-dev", "libllhttp-dev", "python3-pip", EXTRA_PACKAGE]
