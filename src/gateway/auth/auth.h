@@ -18,6 +18,7 @@
 #include "auth/identity/api_key.h"
 #include "auth/identity/caller.h"
 #include "auth/resource_server/resource.h"
+#include "gateway/core/cluster_wait.h"
 #include "gateway/core/session.h"
 #include "gateway/frontend/frontend.h"
 #include "lib/base/json.h"
@@ -68,9 +69,9 @@ struct authentication {
 	bool is_page;
 	bool confirmed;         /* a confirmed read began after the request arrived */
 	enum status read_error; /* why such a read failed, or ST_OK */
-	int64_t read_due_us;    /* when it stops waiting for such a read */
 	int64_t keys_wanted_us; /* when it first lacked an OAuth signing key, or 0 */
 	struct queue link;      /* in a queue of waiting requests, or in auth_state.open */
+	struct cluster_wait cluster_wait;
 
 	/* Set by auth_check(). */
 	struct caller caller;                  /* holds a reference to caller.encoded */
@@ -136,6 +137,14 @@ void auth_release(struct authentication *a);
 /* Make a request wait in a queue during auth_check(), without reading its body. It leaves the queue
  * if its client disconnects. Returns AUTH_PENDING. */
 enum auth_result auth_wait(struct authentication *a, struct queue *queue);
+
+/* Like auth_wait(), for a reply from the cluster. The time counts toward the request timeout, which
+ * the owner of the queue enforces with auth_expire_waits(). */
+enum auth_result auth_wait_for_cluster(struct authentication *a, struct queue *queue);
+
+/* Resume the requests in such a queue whose timeout has passed, with read_error set. Call it on
+ * every tick. */
+void auth_expire_waits(struct queue *queue, int64_t now_us);
 
 /* Empty a queue of waiting requests. Each is checked again from the start, on a later iteration of
  * the event loop. */

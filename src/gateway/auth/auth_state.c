@@ -152,6 +152,7 @@ void auth_note_use(const struct authentication *a)
 void auth_inherit(struct authentication *a, const struct authentication *parent)
 {
 	auth_set_user(a, parent->principal, parent->caller.encoded);
+	a->cluster_wait.spent_us = parent->cluster_wait.spent_us;
 	a->confirmed = parent->confirmed;
 	if (caller_is_user(&a->caller))
 		auth_monitor(a);
@@ -173,8 +174,15 @@ enum auth_result auth_wait(struct authentication *a, struct queue *queue)
 	return AUTH_PENDING;
 }
 
+enum auth_result auth_wait_for_cluster(struct authentication *a, struct queue *queue)
+{
+	cluster_wait_begin(&a->cluster_wait, frontend_now_us(a->gateway->frontend));
+	return auth_wait(a, queue);
+}
+
 static void resume(struct authentication *a)
 {
+	cluster_wait_end(&a->cluster_wait, frontend_now_us(a->gateway->frontend));
 	queue_remove(&a->link);
 	frontend_resume_admission(a->gateway->frontend, a->connection);
 }
@@ -214,21 +222,19 @@ enum auth_result auth_wait_for_table(struct authentication *a)
 		a->reason = status_text(a->read_error);
 		return AUTH_UNAVAILABLE;
 	}
-	a->read_due_us =
-	    frontend_now_us(a->gateway->frontend) + a->gateway->config.request_timeout_ms * 1000;
-	(void)auth_wait(a, &a->gateway->auth->next_read);
+	(void)auth_wait_for_cluster(a, &a->gateway->auth->next_read);
 	start_table_read(a->gateway);
 	return AUTH_PENDING;
 }
 
 /* A request first waits for the read in progress to end, so the timeout of its own read comes too
- * late. queue is in order of arrival. */
-static void expire_table_waits(struct queue *queue, int64_t now_us)
+ * late. */
+void auth_expire_waits(struct queue *queue, int64_t now_us)
 {
-	struct authentication *a;
-
-	while ((a = QUEUE_FIRST(struct authentication, queue, link)) != NULL &&
-	       a->read_due_us <= now_us) {
+	QUEUE_EACH (struct authentication, a, queue, link) {
+		if (!cluster_wait_is_overdue(&a->cluster_wait, now_us,
+		                             a->gateway->config.request_timeout_ms))
+			continue;
 		a->read_error = ST_NO_LEADER;
 		resume(a);
 	}
@@ -843,8 +849,8 @@ static void recheck_if_due(struct gateway *gw)
 
 void auth_state_tick(struct gateway *gw)
 {
-	expire_table_waits(&gw->auth->confirming, frontend_now_us(gw->frontend));
-	expire_table_waits(&gw->auth->next_read, frontend_now_us(gw->frontend));
+	auth_expire_waits(&gw->auth->confirming, frontend_now_us(gw->frontend));
+	auth_expire_waits(&gw->auth->next_read, frontend_now_us(gw->frontend));
 	last_use_tick(&gw->auth->uses);
 	last_use_tick(&gw->auth->key_uses);
 	if (frontend_is_serving(gw->frontend))

@@ -151,6 +151,11 @@ void digest_key_load(struct gateway *gw)
 	frontend_table_submit(gw->frontend, &loader->write, &put_if_absent);
 }
 
+void digest_key_tick(struct gateway *gw)
+{
+	auth_expire_waits(&gw->digest_key_loader->waiting, frontend_now_us(gw->frontend));
+}
+
 bool digest_key_require(struct authentication *a)
 {
 	struct gateway *gw = a->gateway;
@@ -161,7 +166,7 @@ bool digest_key_require(struct authentication *a)
 	if (a->read_error != ST_OK)
 		return false;
 	auth_release(a); /* its credential is checked again afterward */
-	(void)auth_wait(a, &key->waiting);
+	(void)auth_wait_for_cluster(a, &key->waiting);
 	digest_key_load(gw);
 	return false;
 }

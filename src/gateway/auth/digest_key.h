@@ -33,6 +33,9 @@ const char *digest_key_gateway_id(const struct gateway *gw);
 /* Start an attempt to obtain the keys, unless they are known or one is in progress. */
 void digest_key_load(struct gateway *gw);
 
+/* End the waits for the keys that have exceeded the request timeout. Call it on every tick. */
+void digest_key_tick(struct gateway *gw);
+
 /* Return true if the keys are known. Otherwise the request either waits, as with auth_wait(), or
  * a->read_error says why they cannot be loaded. */
 bool digest_key_require(struct authentication *a);

@@ -22,6 +22,10 @@ void pipeline_open(struct gateway *gw, struct uv_loop_s *loop);
 /* End the remaining subrequests at shutdown, or undo pipeline_open(). */
 void pipeline_close(struct gateway *gw);
 
+/* Fail the reads of the requests whose waits for the cluster add up to the request timeout. Call it
+ * on every tick. */
+void pipeline_expire_reads(struct gateway *gw);
+
 /* Restart the requests that wait for an upstream or a catalog, oldest first. They may wait again.
  */
 void pipeline_resume_parked(struct gateway *gw);

@@ -164,9 +164,10 @@ struct response_sink {
 
 /* The state that the files of this directory share (gateway.transport). */
 struct transport {
-	struct queue subrequests;       /* open struct mcp_request that have a sink */
-	struct queue parked;            /* requests that wait for an upstream or a catalog */
-	struct queue sse_responses;     /* open struct response, longest idle first */
+	struct queue subrequests;   /* open struct mcp_request that have a sink */
+	struct queue parked;        /* requests that wait for an upstream or a catalog */
+	struct queue reading;       /* requests whose read has only a part of the timeout left */
+	struct queue sse_responses; /* open struct response, longest idle first */
 	struct timer_queue *sse_timers; /* calls that will switch to SSE */
 	struct queue stream_records;    /* see reissue.h */
 };
@@ -261,6 +262,7 @@ struct mcp_request {
 
 	/* Set by PHASE_ROUTE. The results of the read are valid only until the request waits. */
 	struct replica_request lookup;
+	struct queue read_link; /* in transport.reading, or unlinked */
 	/* The principal's internal session, which has the overrides and placements of the user's
 	 * instances. It is read first if they matter. */
 	enum { USER_UNREAD, USER_READING, USER_READ } user_state;

@@ -729,6 +729,50 @@ TEST(request_is_rejected_without_the_digest_key)
 	assert_int_equal(fixture.write->id, 0);
 }
 
+TEST(waits_of_a_request_share_one_timeout)
+{
+	struct authentication *request = &fixture.request;
+
+	fixture.gateway.config.request_timeout_ms = 5000;
+	fixture.gateway.config.secret = "cookie";
+	fixture.gateway.config.secret_is_guessable = true;
+	assert_int_equal(digest_key_open(&fixture.gateway), ST_OK);
+	assert_int_equal(auth_wait_for_table(request), AUTH_PENDING);
+	fixture.now_us += 4400000;
+	finish_read(ST_OK);
+	fixture.now_us += 60000000; /* it is not waiting for the cluster */
+
+	assert_false(digest_key_require(request));
+	fixture.now_us += 599999;
+	digest_key_tick(&fixture.gateway);
+	assert_int_equal(request->read_error, ST_OK);
+	fixture.now_us++;
+	digest_key_tick(&fixture.gateway);
+	assert_int_equal(request->read_error, ST_NO_LEADER);
+}
+
+/* Return how many reads of read_us a parked request can make, up to 1000. */
+static unsigned count_parked_reads(int64_t read_us)
+{
+	struct cluster_wait wait = {0};
+	unsigned reads = 0;
+
+	for (; reads < 1000; reads++) {
+		cluster_wait_begin(&wait, 0);
+		if (cluster_wait_is_overdue(&wait, read_us, 5000))
+			break;
+		cluster_wait_end(&wait, read_us);
+		cluster_wait_refund_read(&wait, 5000);
+	}
+	return reads;
+}
+
+TEST(only_slow_reads_of_a_parked_request_add_up)
+{
+	assert_int_equal(count_parked_reads(1250000), 1000);
+	assert_int_equal(count_parked_reads(4400000), 1);
+}
+
 /* login_id is that of the latest call to bob's instance. */
 static bool bob_has_lost_access(const char *principal, const char *login_id)
 {
