@@ -15,6 +15,7 @@
 #include "lib/base/queue.h"
 #include "mcp/capabilities.h"
 #include "mcp/client/lists.h"
+#include "mcp/client/resubscription.h"
 #include "mcp/footprint.h"
 #include "mcp/gateway_ids.h"
 #include "mcp/jsonrpc.h"
@@ -51,6 +52,7 @@ enum request_kind {
 	REQUEST_PROBE,      /* checks whether the server also supports MCP 2026-07-28 */
 	REQUEST_PROBE_PING, /* shows whether the server is responsive; may go unanswered */
 	REQUEST_PING,       /* liveness check; any message from the server satisfies it */
+	REQUEST_SUBSCRIBE,  /* resources/subscribe */
 	REQUEST_TASK,       /* polls, updates or cancels the task of a call */
 };
 
@@ -60,7 +62,8 @@ struct request {
 	uint64_t handle; /* stable identifier returned to the caller */
 	uint64_t id;     /* JSON-RPC ID; changes when the request is resent */
 	enum request_kind kind;
-	struct mcp_list *list; /* REQUEST_LIST: the list that it fetches */
+	struct mcp_list *list;  /* REQUEST_LIST: the list that it fetches */
+	char *subscription_uri; /* REQUEST_SUBSCRIBE: its resource; owned */
 	int64_t deadline_ms;
 	int64_t not_before_ms;   /* see mcp_client_delay_request() */
 	int64_t deadline_max_ms; /* how far progress can extend deadline_ms; 0 before the first */
@@ -85,11 +88,6 @@ struct request {
 	json_t *state;           /* requestState to echo back, or NULL; owned */
 	unsigned pending_inputs; /* input requests still awaiting a response */
 	unsigned input_rounds;
-
-	/* A lost resources/subscribe is sent again, because no client waits for it and retries. */
-	char *subscription_uri;  /* owned; NULL for other requests */
-	int64_t resend_ms;       /* when to send it again, or 0 */
-	int64_t resend_delay_ms; /* doubles with each loss */
 
 	struct client_task task;
 };
@@ -150,6 +148,8 @@ struct mcp_client {
 	struct notification_test test;
 	bool in_multiline;            /* an earlier line began a JSON object that has not ended */
 	struct rpc_outline multiline; /* that object */
+
+	struct resubscription resubscription;
 
 	/* Those of 2026-07-28 are zero unless the server is dual. */
 	struct mcp_list lists[MCP_GENERATIONS][CATALOG_KINDS];
@@ -525,21 +525,34 @@ void mcp_client_cancel(struct mcp_client *c, uint64_t request)
 		cancel_request(c, r);
 }
 
-void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool subscribe,
-                                 int64_t deadline_ms)
+/* uri may be a key in c->resubscription. */
+static void send_subscription(struct mcp_client *c, const char *uri, int64_t now_ms)
 {
-	if (subscribe)
+	struct request *r;
+
+	(void)client_start_request(c, REQUEST_SUBSCRIBE, "resources/subscribe",
+	                           json_pack("{s:s}", "uri", uri), now_ms + c->config.timeout_ms);
+	r = CONTAINER_OF(c->requests.prev, struct request, link);
+	r->subscription_uri = xstrdup(uri);
+	resubscription_on_sent(&c->resubscription, r->subscription_uri);
+}
+
+void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool subscribe,
+                                 int64_t now_ms)
+{
+	if (subscribe) {
 		(void)json_object_set_new(c->subscriptions, uri, json_true());
-	else
+	} else {
 		(void)json_object_del(c->subscriptions, uri);
+		resubscription_withdraw(&c->resubscription, uri);
+	}
 	if (!client_sessionless_applies(c, MCP_GENERATION_ANY)) {
-		/* Ignore the response: a server without subscriptions simply sends no updates. */
-		(void)mcp_client_request(
-		    c, subscribe ? "resources/subscribe" : "resources/unsubscribe",
-		    json_pack("{s:s}", "uri", uri), deadline_ms);
-		if (subscribe) /* the new request is the last one */
-			CONTAINER_OF(c->requests.prev, struct request, link)->subscription_uri =
-			    xstrdup(uri);
+		if (subscribe)
+			send_subscription(c, uri, now_ms);
+		else
+			(void)mcp_client_request(c, "resources/unsubscribe",
+			                         json_pack("{s:s}", "uri", uri),
+			                         now_ms + c->config.timeout_ms);
 		return;
 	}
 	/* One stream carries all subscriptions, so reopen it with the new set. */
@@ -548,34 +561,35 @@ void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool sub
 	c->listen_due_ms = 0;
 }
 
-/* Returns false if the lost request r is not a subscription, or has no time for another attempt. */
-static bool schedule_resubscription(struct request *r, int64_t now_ms)
+/* Free the subscription r, which the server has answered. The response does not matter: a server
+ * without subscriptions simply sends no updates. */
+static void finish_subscription(struct mcp_client *c, struct request *r)
 {
-	enum { INITIAL_DELAY_MS = 250 };
+	resubscription_on_answered(&c->resubscription);
+	client_free_request(c, r);
+}
 
-	if (r->subscription_uri == NULL || r->rejection != NULL)
-		return false;
-	r->resend_delay_ms = backoff_next(r->resend_delay_ms, INITIAL_DELAY_MS, INT64_MAX);
-	r->resend_ms = MAX(now_ms + r->resend_delay_ms, r->not_before_ms);
-	return r->resend_ms < r->deadline_ms;
+/* Record that the subscription r will get no response. The caller frees it. */
+static void note_lost_subscription(struct mcp_client *c, int64_t now_ms, const struct request *r)
+{
+	const bool is_wanted = json_object_get(c->subscriptions, r->subscription_uri) != NULL;
+
+	resubscription_on_lost(&c->resubscription, is_wanted ? r->subscription_uri : NULL, now_ms,
+	                       r->not_before_ms);
 }
 
 static void resend_subscriptions(struct mcp_client *c, int64_t now_ms)
 {
-	QUEUE_EACH (struct request, r, &c->requests, link) {
-		json_auto_t *params = NULL;
+	const char *uri;
 
-		if (r->resend_ms == 0 || now_ms < r->resend_ms || c->state == CLIENT_FAILED)
-			continue;
-		if (json_object_get(c->subscriptions, r->subscription_uri) == NULL) {
-			client_free_request(c, r);
-			continue;
-		}
-		r->resend_ms = 0;
-		r->id = ++c->last_id;
-		params = json_pack("{s:s}", "uri", r->subscription_uri);
-		client_write_request(c, r, params);
-	}
+	while (c->state == CLIENT_READY &&
+	       (uri = resubscription_next(&c->resubscription, now_ms)) != NULL)
+		send_subscription(c, uri, now_ms);
+}
+
+int64_t mcp_client_resubscription_due_ms(const struct mcp_client *c)
+{
+	return resubscription_due_ms(&c->resubscription);
 }
 
 void mcp_client_refresh_lists(struct mcp_client *c)
@@ -1688,8 +1702,13 @@ uint64_t mcp_client_read_own_id(const json_t *id)
 static void client_reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id,
                                    const char *reason)
 {
+	struct request *r = client_find_request_by_id(c, id);
 	char message[MCP_CLIENT_REASON_MAX];
 
+	if (r != NULL && r->kind == REQUEST_SUBSCRIBE) {
+		finish_subscription(c, r);
+		return;
+	}
 	(void)snprintf(message, sizeof message, "upstream response rejected: %.256s", reason);
 	mcp_client_fail_request(c, now_ms, client_task_reject(c, id), message, false);
 }
@@ -1709,6 +1728,11 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 		c->recent_notifications = 0;
 	if (r->id == c->test.ping_id)
 		c->test.verdict_ms = now_ms + MCP_CLIENT_REJECTION_DELAY_MS;
+	resubscription_on_response(&c->resubscription);
+	if (r->kind == REQUEST_SUBSCRIBE) {
+		finish_subscription(c, r);
+		return;
+	}
 	if (m->result != NULL && !payload_is_object(m->result)) {
 		client_reject_response(c, now_ms, r->id, "result must be an object");
 		return;
@@ -1748,8 +1772,7 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 	struct request *r = client_find_request_by_id(c, id);
 	struct mcp_client_event *e;
 
-	if (r == NULL || c->state == CLIENT_FAILED || client_task_handle_loss(c, r) ||
-	    schedule_resubscription(r, now_ms))
+	if (r == NULL || c->state == CLIENT_FAILED || client_task_handle_loss(c, r))
 		return;
 	if (r->kind == REQUEST_HANDSHAKE) {
 		client_fail(c, "", reason);
@@ -1757,6 +1780,9 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 		json_auto_t *error = json_pack("{s:o}", "message", json_string_nocheck(reason));
 
 		complete_request(c, now_ms, r, NULL, error);
+	} else if (r->kind == REQUEST_SUBSCRIBE) {
+		note_lost_subscription(c, now_ms, r);
+		client_free_request(c, r);
 	} else if (r->kind != REQUEST_CALL) {
 		complete_request(c, now_ms, r, NULL, NULL);
 	} else {
@@ -2298,6 +2324,10 @@ static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct
 		client_free_request(c, r);
 	} else if (r->kind == REQUEST_TASK) {
 		cancel_request(c, r);
+	} else if (r->kind == REQUEST_SUBSCRIBE) {
+		/* No ping follows: its timeout would end the session that holds the others. */
+		note_lost_subscription(c, now_ms, r);
+		cancel_request(c, r);
 	} else if (r->kind == REQUEST_PING) {
 		client_free_request(c, r);
 		/* A serial server reads nothing else while it waits for input. */
@@ -2427,6 +2457,7 @@ void mcp_client_free(struct mcp_client *c)
 	json_decref(c->initialize_result);
 	json_decref(c->last_notification_params);
 	json_decref(c->subscriptions);
+	resubscription_close(&c->resubscription);
 	json_decref(c->discovery);
 	mcp_lists_close(c->lists[MCP_GENERATION_SESSION]);
 	mcp_lists_close(c->lists[MCP_GENERATION_SESSIONLESS]);

@@ -99,7 +99,7 @@ struct mcp_client_config {
 	/* Different clients share the session. Declare every capability that can be relayed, and
 	 * put those of each call's client in its _meta, as MCP 2026-07-28 does. */
 	bool has_several_clients;
-	int64_t timeout_ms; /* for the handshake and for each page of a list */
+	int64_t timeout_ms; /* for the handshake, a subscription and each page of a list */
 	/* The capabilities of the one downstream client, to declare instead of the defaults; or
 	 * NULL. The MCP client takes its own reference. */
 	json_t *capabilities;
@@ -205,10 +205,13 @@ uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *pa
  * sent. Does nothing if the request has completed. */
 void mcp_client_cancel(struct mcp_client *c, uint64_t request);
 /* Subscribe to or unsubscribe from changes to the resource at uri. Changes are reported as
- * CLIENT_EV_RESOURCE_UPDATED. deadline_ms applies to the subscription request itself, which is
- * sent again until then if mcp_client_fail_request() reports it as lost. */
+ * CLIENT_EV_RESOURCE_UPDATED. The handshake must have finished. A subscription that is lost or
+ * times out is sent again until the server answers it (mcp/client/resubscription.h). */
 void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool subscribe,
-                                 int64_t deadline_ms);
+                                 int64_t now_ms);
+/* Return the monotonic time at which mcp_client_tick() would send a subscription again, or
+ * INT64_MAX. */
+int64_t mcp_client_resubscription_due_ms(const struct mcp_client *c);
 /* Respond to an input request (elicitation, sampling or roots) from CLIENT_EV_INPUT_REQUEST. The
  * caller keeps ownership of result. Pass NULL if no downstream client can provide the input. */
 void mcp_client_provide_input(struct mcp_client *c, uint64_t input_request, json_t *result);

@@ -1,6 +1,5 @@
-/* An acknowledged subscription follows its instance to another node. It can be lost if its
- * retries fail within the upstream's timeout, or if the node reaches 16,384 instances of the
- * upstream. */
+/* An acknowledged subscription follows its instance to another node. It can be lost if that node
+ * reaches 16,384 instances of the upstream. */
 #include "upstream/instance/subscriptions.h"
 
 #include <string.h>
@@ -21,12 +20,10 @@ enum { SUBSCRIPTIONS_MAX = 16384, SUBSCRIPTIONS_GUARANTEED = 256 };
 
 static void send_subscription(struct instance *inst, const char *uri, bool subscribe)
 {
-	const struct upstream *up = inst->upstream;
-
 	if (subscribe && login_is_missing(inst)) /* it is sent at the next start with a login */
 		return;
 	mcp_client_set_subscription(inst->client, uri, subscribe,
-	                            upstream_set_now_ms(up->set) + up->config->timeout_ms);
+	                            upstream_set_now_ms(inst->upstream->set));
 }
 
 /* Remove uri from a principal's set, if it is there. uri may be the key in that set. */

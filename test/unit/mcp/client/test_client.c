@@ -1,6 +1,7 @@
 /* Tests for the MCP client state machine: the messages it sends to a server, and the events it
  * produces from the server's messages. */
 #include "mcp/client/client.h"
+#include "mcp/client/resubscription.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -130,27 +131,139 @@ TEST(server_cannot_answer_a_call_that_waits_for_the_handshake)
 	fixture_close(&s);
 }
 
-TEST(lost_subscription_is_resent_until_it_is_withdrawn_or_too_old)
+#define SUBSCRIBE(id, uri)                                                       \
+	"{\"jsonrpc\":\"2.0\",\"id\":" id ",\"method\":\"resources/subscribe\"," \
+	"\"params\":{\"uri\":\"" uri "\"}}\n"
+
+static void lose_last_request(struct fixture *s)
+{
+	(void)drain_trace(s);
+	mcp_client_fail_request(s->c, s->now_ms, mcp_client_last_id(s->c), "reset", false);
+}
+
+static void answer_request(struct fixture *s, uint64_t id)
+{
+	char line[64];
+
+	(void)snprintf(line, sizeof line, RESULT("%" PRIu64, ""), id);
+	(void)server_sends(s, line);
+}
+
+/* Tick after delay_ms, and return how many requests that sends. */
+static uint64_t count_requests_after(struct fixture *s, int64_t delay_ms)
+{
+	const uint64_t before = mcp_client_last_id(s->c);
+
+	s->now_ms += delay_ms;
+	mcp_client_tick(s->c, s->now_ms);
+	return mcp_client_last_id(s->c) - before;
+}
+
+static void expect_one_request_after(struct fixture *s, int64_t delay_ms)
+{
+	assert_int_equal(mcp_client_resubscription_due_ms(s->c), s->now_ms + delay_ms);
+	assert_int_equal(count_requests_after(s, delay_ms - 1), 0);
+	assert_int_equal(count_requests_after(s, 1), 1);
+}
+
+TEST(lost_subscription_is_resent_unless_it_is_withdrawn)
 {
 	struct fixture s;
 
 	fixture_open_ready(&s);
-	mcp_client_set_subscription(s.c, "a:", true, s.now_ms + 700);
-	mcp_client_set_subscription(s.c, "b:", true, s.now_ms + 700);
+	mcp_client_set_subscription(s.c, "a:", true, s.now_ms);
+	mcp_client_set_subscription(s.c, "b:", true, s.now_ms);
+	mcp_client_set_subscription(s.c, "c:", true, s.now_ms);
 	mcp_client_fail_request(s.c, s.now_ms, 2, "reset", false);
+	mcp_client_set_subscription(s.c, "a:", false, s.now_ms);
+	mcp_client_set_subscription(s.c, "b:", false, s.now_ms);
 	mcp_client_fail_request(s.c, s.now_ms, 3, "reset", false);
-	mcp_client_set_subscription(s.c, "b:", false, s.now_ms + 700);
-	(void)server_sends(&s, RESULT("4", ""));
-	mcp_client_tick(s.c, s.now_ms + 249);
-	assert_string_equal(drain_trace(&s), "");
-	mcp_client_tick(s.c, s.now_ms + 250);
-	assert_string_equal(drain_trace(&s),
-	                    "{\"jsonrpc\":\"2.0\",\"id\":5,\"method\":\"resources/subscribe\","
-	                    "\"params\":{\"uri\":\"a:\"}}\n");
-	mcp_client_fail_request(s.c, s.now_ms + 250, 5, "reset", false);
-	mcp_client_tick(s.c, s.now_ms + 2000);
-	assert_string_equal(drain_trace(&s), "< lost 2 reset\n");
+	mcp_client_fail_request(s.c, s.now_ms, 4, "reset", false);
+	(void)drain_trace(&s);
+	expect_one_request_after(&s, 250);
+	assert_string_equal(drain_trace(&s), SUBSCRIBE("7", "c:"));
+	assert_string_equal(server_sends(&s, RESULT("7", "")), "");
+	assert_int_equal(mcp_client_resubscription_due_ms(s.c), INT64_MAX);
 	fixture_close(&s);
+}
+
+TEST(subscriptions_outlast_an_outage_with_one_request_at_a_time)
+{
+	enum { URIS = RESUBSCRIPTION_BATCH_MAX + 10 };
+	struct fixture s;
+	char uri[16];
+
+	fixture_open_ready(&s);
+	for (unsigned i = 0; i < URIS; i++) {
+		(void)snprintf(uri, sizeof uri, "a:%u", i);
+		mcp_client_set_subscription(s.c, uri, true, s.now_ms);
+		lose_last_request(&s);
+	}
+	for (unsigned i = 0; i < 100; i++) {
+		expect_one_request_after(&s, i < 7 ? 250 << i : 30000);
+		lose_last_request(&s);
+	}
+	expect_one_request_after(&s, 30000);
+	answer_request(&s, mcp_client_last_id(s.c));
+	assert_int_equal(count_requests_after(&s, 0), RESUBSCRIPTION_BATCH_MAX);
+	assert_int_equal(count_requests_after(&s, 100), 0);
+	for (unsigned i = 0; i < RESUBSCRIPTION_BATCH_MAX; i++)
+		answer_request(&s, mcp_client_last_id(s.c) - i);
+	assert_int_equal(count_requests_after(&s, 0), URIS - 1 - RESUBSCRIPTION_BATCH_MAX);
+	fixture_close(&s);
+}
+
+TEST(other_responses_hasten_a_subscription_only_while_that_may_help)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	mcp_client_set_subscription(s.c, "a:", true, s.now_ms);
+	for (unsigned i = 0; i < 10; i++) {
+		lose_last_request(&s);
+		assert_int_equal(count_requests_after(&s, 30000), 1);
+	}
+	for (unsigned i = 0; i < 10; i++) {
+		lose_last_request(&s);
+		answer_request(&s, call_tool(&s));
+		expect_one_request_after(&s, i < 7 ? 250 << i : 30000);
+	}
+	fixture_close(&s);
+}
+
+TEST(subscription_is_resent_after_a_timeout_and_after_the_requested_delay)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	mcp_client_set_subscription(s.c, "a:", true, s.now_ms);
+	assert_int_equal(count_requests_after(&s, TIMEOUT_MS), 0); /* not even a ping */
+	assert_non_null(strstr(drain_trace(&s), "\"requestId\":2"));
+	expect_one_request_after(&s, 250);
+	assert_string_equal(drain_trace(&s), SUBSCRIBE("3", "a:"));
+	mcp_client_delay_request(s.c, 3, s.now_ms + 90000);
+	lose_last_request(&s);
+	answer_request(&s, call_tool(&s));
+	expect_one_request_after(&s, 90000);
+	fixture_close(&s);
+}
+
+TEST(any_answer_ends_a_subscription_request)
+{
+	static const char *const answers[] = {
+	    "{\"jsonrpc\":\"2.0\",\"id\":2,\"error\":{\"code\":-32601,\"message\":\"no\"}}",
+	    "{\"jsonrpc\":\"2.0\",\"id\":2,\"result\":true}", RESULT("2", "malformed")};
+
+	for (size_t i = 0; i < sizeof answers / sizeof *answers; i++) {
+		struct fixture s;
+
+		fixture_open_ready(&s);
+		mcp_client_set_subscription(s.c, "a:", true, s.now_ms);
+		(void)server_sends(&s, answers[i]);
+		assert_int_equal(count_requests_after(&s, TIMEOUT_MS), 0);
+		assert_int_equal(mcp_client_resubscription_due_ms(s.c), INT64_MAX);
+		fixture_close(&s);
+	}
 }
 
 TEST(resumed_client_sends_a_ping_instead_of_a_handshake)
@@ -769,7 +882,7 @@ TEST(sessionless_server_reports_changes_on_a_subscription)
 	fixture_open_sessionless(&s);
 	mcp_client_tick(s.c, s.now_ms);
 	assert_non_null(strstr(drain_trace(&s), "\"id\":4,\"method\":\"subscriptions/listen\""));
-	mcp_client_set_subscription(s.c, "a:b", true, s.now_ms + TIMEOUT_MS);
+	mcp_client_set_subscription(s.c, "a:b", true, s.now_ms);
 	assert_non_null(strstr(drain_trace(&s), "\"requestId\":4"));
 	mcp_client_tick(s.c, s.now_ms);
 	assert_non_null(strstr(drain_trace(&s), "\"resourceSubscriptions\":[\"a:b\"]"));
