@@ -52,16 +52,16 @@ jobs:
     steps:
       - name: Install Git, Make and sudo
         run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make sudo
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
       - if: inputs.micromamba
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - if: inputs.corpus
-        uses: actions/cache/restore@v4
+        uses: actions/cache/restore@v6
         with:
           path: build/fuzz/corpus
           key: corpus-${{ github.run_id }}-${{ github.run_attempt }}
@@ -78,12 +78,12 @@ jobs:
           chown -R "$RUN_AS": .
           runuser -u "$RUN_AS" -- sh -c "make $TARGET"
       - if: always() && inputs.corpus
-        uses: actions/cache/save@v4
+        uses: actions/cache/save@v6
         with:
           path: build/fuzz/corpus
           key: corpus-${{ github.run_id }}-${{ github.run_attempt }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: findings of ${{ inputs.target }} on Debian ${{ inputs.debian }}
           path: ${{ inputs.findings }}

@@ -25,7 +25,7 @@ jobs:
           apt-get update
           apt-get upgrade -y # the artifacts contain this system's libraries
           apt-get install -y --no-install-recommends ca-certificates git make pipx
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Install uv for the Node.js image
@@ -34,7 +34,7 @@ jobs:
         run: |
           chown -R root: .
           make release-assets TAG="$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: assets
           path: build/assets
@@ -48,10 +48,10 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: assets
           path: build/assets
