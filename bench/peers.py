@@ -1,6 +1,5 @@
 """The command lines of the gateways that erlmcp is compared with."""
 
-import glob
 import json
 import pathlib
 import shlex
@@ -29,10 +28,10 @@ def haproxy_command(directory: str, address: str, port: int, upstream: str) -> l
 
 
 def node_command(name: str, *arguments: str) -> list[str]:
-    node = glob.glob(str(NODE_MODULES / "node-linux-*" / "bin" / "node"))
-    if not node:
+    node = NODE_MODULES / ".bin" / "node"
+    if not node.exists():
         sys.exit(f"bench: {name} is not installed: run tools/deps/node.sh bench/mcp")
-    return [node[0], str(NODE_MODULES / name / SCRIPTS[name]), *arguments]
+    return [str(node), str(NODE_MODULES / name / SCRIPTS[name]), *arguments]
 
 
 def gateway_command(name: str, address: str, port: int, server: list[str]) -> list[str]:

@@ -1,6 +1,6 @@
 // An MCP client with failover, using the official SDK.
 //
-//     npm install && node client.ts [URL,URL,URL [TOOL [ARGUMENTS]]]      (Node.js 22.18 or later)
+//     npm install && node client.ts [URL,URL,URL [TOOL [ARGUMENTS]]]      (Node.js 26 or later)
 //
 // Connects, lists the tools and calls one. Behind a load balancer, use one URL and omit `fetch`.
 import { Client, StreamableHTTPClientTransport } from "@modelcontextprotocol/client";

@@ -5,7 +5,6 @@
 Writes NAME.tar in the format of `docker save`, for each name in IMAGES by default.
 """
 
-import glob
 import json
 import os
 import pathlib
@@ -89,13 +88,13 @@ def add_package(root, directory):
 
 def clients(root, _build):
     """Node.js with the official MCP clients, clients.mjs and oidc-provider, and a shell."""
-    programs = glob.glob(os.path.join(MODULES, "node-linux-*", "bin", "node"))
-    if not programs:
+    node = pathlib.Path(MODULES, ".bin", "node").resolve()
+    if not node.exists():
         raise image.Missing("the official MCP clients are not installed: tools/deps/node.sh")
     image.add_base(root)
     image.add_programs(root)
-    root.add("/usr/bin/node", tarfile.REGTYPE, 0o755, pathlib.Path(programs[0]).read_bytes())
-    root.need(programs[0])
+    root.add("/usr/bin/node", tarfile.REGTYPE, 0o755, node.read_bytes())
+    root.need(str(node))
     root.text("/clients.mjs", pathlib.Path(HERE, "clients.mjs").read_text(encoding="utf-8"))
     for name in ("sdk", "client"):
         add_package(root, os.path.join(MODULES, "@modelcontextprotocol", name))

@@ -16,9 +16,8 @@ from lab import HTTP_PORT, POLL_MAX_S, TOP, Lab, check_exits, unexpected_exits, 
 from stalls import premise
 
 CLIENTS = os.path.join(TOP, "test", "support", "sdk")
-NODE = next(
-    iter(glob.glob(os.path.join(CLIENTS, "node_modules", "node-linux-*", "bin", "node"))), ""
-)
+NODE_LINK = os.path.join(CLIENTS, "node_modules", ".bin", "node")  # made by tools/deps/node.sh
+NODE = os.path.realpath(NODE_LINK) if os.path.exists(NODE_LINK) else ""
 SUITE = os.path.join(CLIENTS, "node_modules", ".bin", "conformance")
 FIXTURES = os.path.join(CLIENTS, "fixtures.json")  # the catalog that the conformance suite expects
 PORT = HTTP_PORT

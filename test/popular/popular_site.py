@@ -28,6 +28,7 @@ from lab import wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
 VERSIONS = json.loads((HERE / "package.json").read_text("utf-8"))["dependencies"]
+NODE = HERE / "node_modules/.bin/node"
 USER_ID = 65534
 UNPRIVILEGED = (
     "setpriv",
@@ -164,6 +165,7 @@ class Site:
         self.top.chmod(0o755)
         for name in "ssh", "nodejs", "programs":
             (self.top / name).mkdir()
+        (self.top / "nodejs/node").touch()
         (self.top / "ssh/ssh_config").write_text("Host *\n    BatchMode yes\n")
         (self.top / "passwd").write_text(
             f"root:x:0:0::/root:/bin/sh\nlab:x:{USER_ID}:{USER_ID}::{self.directory('user')}:/bin/sh\n"
@@ -177,18 +179,17 @@ class Site:
             team.SETTINGS,
             ERLMCP_UPSTREAM_SANDBOX="auto",
             HOME=str(self.top / "user"),
-            PATH=f"{self.lab.programs}:{self.top}/nodejs/bin:/usr/bin:/bin",
+            PATH=f"{self.lab.programs}:{self.top}/nodejs:/usr/local/bin:/usr/bin:/bin",
         )
         self.node.start(under=self.unprivileged())
         self.lab.wait_serving()
 
     def unprivileged(self):
-        (nodejs,) = glob.glob(f"{HERE}/node_modules/node-linux-*")
         script = (
             f"mount -t tmpfs none /dev/shm; mount --bind {self.top}/ssh /etc/ssh; mount --bind {self.top}/passwd /etc/passwd\n"
-            f'mount --bind "$0" {self.top}/nodejs; cd /; exec "$@"'
+            f'mount --bind "$0" {self.top}/nodejs/node; cd /; exec "$@"'
         )
-        return "unshare", "--mount", "sh", "-ec", script, nodejs, *UNPRIVILEGED
+        return "unshare", "--mount", "sh", "-ec", script, str(NODE), *UNPRIVILEGED
 
     def directory(self, name):
         """Create a directory that belongs to the node's user."""
@@ -301,7 +302,7 @@ class Site:
 def running():
     if os.geteuid() != 0 or KERNEL_ABI < 2:
         raise SkipTest("needs root and Landlock ABI 2")
-    if not glob.glob(f"{HERE}/node_modules/node-linux-*"):
+    if not NODE.exists():
         raise SkipTest("the servers are not installed: tools/deps/node.sh test/popular")
     require("npx")
     with fabric.private_loopback(), contextlib.ExitStack() as stack:
