@@ -42,7 +42,8 @@ usable_node() {
 command -v npm >/dev/null || tools/deps/ensure.sh tools/deps/packages-node.txt || skip
 if ! node=$(usable_node node); then
 	install_packages "$fallback" || skip
-	node=$(usable_node "$fallback/node_modules/.bin/node") || skip
+	# Both architectures name their program node, so npm 9 links neither in .bin.
+	node=$(usable_node "$fallback"/node_modules/node-linux-*/bin/node) || skip
 fi
 install_packages "$folder" || skip
 link=$folder/node_modules/.bin/node
