@@ -252,10 +252,14 @@ def test_the_distributions_nodejs_comes_without_its_recommendations(site):
 
 
 def supply_nodejs(site):
-    """An archive with the layout of Node.js, in which `node` stands in for the runtime."""
+    """An archive with the layout of Node.js, whose `node` is a stand-in that also needs libatomic."""
     program = site.directory / "node-v0/bin/node"
     program.parent.mkdir(parents=True, exist_ok=True)
-    program.write_text('#!/bin/sh\nexec python3 "$@"\n')
+    program.write_text(
+        "#!/bin/sh -e\n"
+        "python3 -c 'import ctypes; ctypes.CDLL(\"libatomic.so.1\")'\n"
+        'exec python3 "$@"\n'
+    )
     program.chmod(0o755)
     site.hosts.run("tar", "-cJf", "node.tar.xz", "node-v0")
     site.variables["erlmcp_nodejs"] = "node.tar.xz"

@@ -14,7 +14,7 @@ DIRECTORY = pathlib.Path(build_directory()).parent / "fresh"
 HOST_REPOSITORY = (
     "libcjose0 libcurl4 libisal2 libjansson4 libuv1",  # erlmcp's package depends on them
     "libhttp-parser2.9 libyaml-0-2",  # the previous release also needs these
-    "ca-certificates haproxy nodejs npm openssl python3-apt xz-utils",  # for the playbook
+    "ca-certificates haproxy libatomic1 nodejs npm openssl python3-apt xz-utils",  # for the playbook
     "certbot curl keepalived pebble",  # for tests
     "git",  # npm recommends it, so it shows whether recommendations were installed
 )

@@ -1,6 +1,7 @@
 #!/usr/bin/python
 """Describes a host without changing it. Secrets are returned only as fingerprints."""
 
+import ctypes
 import json
 import re
 import shutil
@@ -156,6 +157,14 @@ def inspect_balancer(module):
     }
 
 
+def has_library(name: str) -> bool:
+    try:
+        ctypes.CDLL(name)
+    except OSError:
+        return False
+    return True
+
+
 def missing_packages(module):
     nodejs = module.params["nodejs"]
     programs = {"node": "nodejs", "npx": "npm"} if nodejs == "distribution" else {}
@@ -165,11 +174,15 @@ def missing_packages(module):
         programs["haproxy"] = "haproxy"
     if shutil.which("dpkg"):
         programs["update-ca-certificates"] = "ca-certificates"
-    return [
+    missing = [
         package
         for program, package in programs.items()
         if not shutil.which(program, path=SERVICE_PATH)
     ]
+    # The binary archives of Node.js 26 need this library, which a minimal system lacks.
+    if nodejs not in ("distribution", "none") and not has_library("libatomic.so.1"):
+        missing.append("libatomic" if shutil.which("dnf") else "libatomic1")
+    return missing
 
 
 def main():
