@@ -15,7 +15,9 @@ defects_exe = executable('erlmcp-defects', erlmcp_src, 'programs/defects.c', dep
   link_args: '-Wl,--build-id,--wrap=hang_watch_progress,--wrap=json_stringn_nocheck,--wrap=catalog_resolve')
 freeze_exe = executable('freeze', 'programs/freeze.c')
 # The last of -shared and the sanitizer build's -no-pie wins.
-preloaded = {'link_args': '-shared'}
+# Clang links the sanitizers' runtime only into programs, so these libraries do without it.
+preloaded = {'link_args': ['-shared'] + cc.get_supported_arguments('-Qunused-arguments'),
+  'override_options': ['b_sanitize=none']}
 # Shifts the wall clock of one process.
 shift_lib = shared_library('wallclock', 'programs/wallclock.c', kwargs: preloaded)
 # Slows down the fsync() calls of one process.

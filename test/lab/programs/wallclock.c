@@ -3,11 +3,20 @@
  * not affected.
  *
  *     LD_PRELOAD=libwallclock.so WALLCLOCK=FILE erlmcp foreground */
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <stdlib.h>
-#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+
+static int (*next_clock_gettime)(clockid_t which, struct timespec *ret);
+
+/* Clang's sanitizer reads the clock inside free(), where dlsym() must not run. That also rules out
+ * syscall(), which erlmcp replaces with a function that calls dlsym(). */
+__attribute__((constructor)) static void find_clock(void)
+{
+	*(void **)&next_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
+}
 
 static void adjust(struct timespec *now)
 {
@@ -28,8 +37,12 @@ static void adjust(struct timespec *now)
 
 int clock_gettime(clockid_t which, struct timespec *ret)
 {
-	const int rv = (int)syscall(SYS_clock_gettime, which, ret);
+	int rv = 0;
 
+	if (next_clock_gettime != NULL)
+		rv = next_clock_gettime(which, ret);
+	else /* libraries are still starting */
+		*ret = (struct timespec){0};
 	if (rv == 0 && which == CLOCK_REALTIME)
 		adjust(ret);
 	return rv;
