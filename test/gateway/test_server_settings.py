@@ -212,6 +212,21 @@ def test_secrets_are_redacted():
         assert "last error: spam" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout
 
 
+def test_json_report_does_not_repeat_notes():
+    """`upstreams --json` gives each upstream only the notes about its own lists"""
+    with Gateway(a=python("good", tools=["!slow"]), b=python("good", tools=["!greet"])) as lab:
+        node = lab.serve("a", "b").nodes[0]
+
+        def notes():
+            report = json.loads(node.admin("upstreams", "--json", code=None).stdout)
+            return {one["name"]: one["configuration"]["list_notes"] for one in report[node.name]}
+
+        wait_until(
+            lambda: all(own.get(name) for name, own in notes().items()), 60, "both have notes"
+        )
+        assert {name: list(own) for name, own in notes().items()} == {"a": ["a"], "b": ["b"]}
+
+
 def test_truncation_does_not_reveal_secrets():
     """quoted output neither confirms the guessed beginning of a secret nor shows a part of one"""
     secret = "s3cr3t-value-0123"

@@ -596,6 +596,17 @@ static const char *explain_missing_digest(const json_t *config)
 	                                       : "not loaded, so it serves no MCP requests";
 }
 
+/* Each upstream gets only its own notes, or the output would grow quadratically. */
+static void attach_config(json_t *upstream, json_t *config)
+{
+	const char *name = json_get_str(upstream, "name");
+	json_t *notes = json_object_get(json_object_get(config, "list_notes"), name);
+	json_t *own = json_copy(config);
+
+	(void)json_object_set_new(own, "list_notes", json_pack("{s:O*}", name, notes));
+	(void)json_object_set_new(upstream, "configuration", own);
+}
+
 /* Append the digest and any load error of each node's configuration to b, and add them to its
  * upstreams in by_node. Returns false if there is an error or a difference, or if one is missing.
  */
@@ -617,7 +628,7 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 		if (config == NULL)
 			continue;
 		for (size_t i = 0; i < json_array_size(list); i++)
-			(void)json_object_set(json_array_get(list, i), "configuration", config);
+			attach_config(json_array_get(list, i), config);
 		buf_printf(b, "Configuration on %s: %s\n", node,
 		           digest[0] != '\0' ? digest : explain_missing_digest(config));
 		if (json_get_str(config, "error")[0] != '\0') {
