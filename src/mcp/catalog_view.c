@@ -533,16 +533,18 @@ static void place_item(struct catalog_view *view, struct catalog_item *item, str
 static bool may_lose_names(const struct catalog_view *view, const struct catalog_source *source,
                            enum catalog_kind kind)
 {
+	const size_t len = strlen(source->prefix);
+
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
 		const struct catalog_entry *entry;
 		size_t position = 0;
 
 		if (s->selection != NULL) /* a tool set can give a tool any name */
 			return true;
-		if (s != source && text_starts_with(s->prefix, source->prefix))
+		if (s != source && strncmp(s->prefix, source->prefix, len) == 0)
 			return true;
 		while (s->name == NULL && (entry = source_next(s, kind, &position)) != NULL) {
-			if (text_starts_with(entry->name, source->prefix))
+			if (strncmp(entry->name, source->prefix, len) == 0)
 				return true;
 		}
 	}
@@ -568,7 +570,12 @@ static size_t collect_items(struct catalog_view *view, struct catalog_source *so
 
 		if (view->is_listed != NULL && !view->is_listed(view->is_listed_arg, source, entry))
 			continue;
-		place_item(rivals, &item, &scratch);
+		if (has_rivals || source->overrides != NULL) {
+			place_item(rivals, &item, &scratch);
+		} else { /* the names of one catalog are unique */
+			item.prefix = source->prefix;
+			item.name = entry->name;
+		}
 		items[n++] = item;
 	}
 	return n;

@@ -43,7 +43,7 @@
  * fixed value, the C library raises it after the first large evaluation and retains the memory of
  * later ones. Each heap keeps free memory up to the second threshold. With lower values, every
  * large MCP message would page-fault its buffers in again, which costs more than forwarding it. */
-enum { MMAP_THRESHOLD_BYTES = 4 << 20, TRIM_THRESHOLD_BYTES = 16 << 20 };
+enum { MMAP_THRESHOLD_BYTES = 8 << 20, TRIM_THRESHOLD_BYTES = 16 << 20 };
 
 /* Bounds on the bytes of commands between snapshots. The minimum is one log segment, the unit of
  * compaction. The maximum is what a node can replay in one second at startup. */

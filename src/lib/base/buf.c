@@ -6,6 +6,10 @@
 
 enum { BUF_INITIAL_CAPACITY = 128 }; /* most messages fit without reallocation */
 
+/* From this capacity on, a buffer grows by a quarter. Doubling would soon take it past the size
+ * that the heap serves, and all its pages would then be faulted in for each message. */
+enum { BUF_LARGE_CAPACITY = 4 << 20 };
+
 void buf_init(struct buf *b, size_t max)
 {
 	memset(b, 0, sizeof *b);
@@ -30,7 +34,7 @@ static enum status buf_grow(struct buf *b, size_t need)
 	uint8_t *base;
 
 	while (cap < need)
-		cap *= 2;
+		cap += cap < BUF_LARGE_CAPACITY ? cap : cap / 4;
 	base = realloc(b->base, cap);
 	if (base == NULL)
 		return ST_NOMEM;

@@ -75,3 +75,14 @@ TEST(text_is_formatted_and_consumed)
 	assert_string_equal(buf_text(&b), "42");
 	buf_close(&b);
 }
+
+TEST(large_buffer_has_little_spare_capacity)
+{
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
+
+	assert_non_null(buf_extend(&b, 4 << 20));
+	while (b.len < 20 << 20) {
+		assert_in_range(b.cap, b.len + 1, b.len + b.len / 4);
+		assert_non_null(buf_extend(&b, 100000));
+	}
+}
