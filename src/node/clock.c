@@ -25,13 +25,22 @@ int64_t node_wall_ms(void *arg)
 	return clock_ms(CLOCK_REALTIME);
 }
 
+/* The replica needs a number for each message, so one system call fetches many. A forked child
+ * would repeat its parent's, and must not call this if the parent has. */
 uint64_t node_random(void *arg)
 {
-	uint64_t v;
+	/* Reads of up to 256 bytes are never cut short once the pool is ready (getrandom(2)). */
+	static thread_local uint64_t values[256 / sizeof(uint64_t)];
+	static thread_local size_t unused;
+	uint64_t value;
 
 	(void)arg;
-	/* Reads of up to 256 bytes are never cut short once the pool is ready (getrandom(2)). */
-	if (getrandom(&v, sizeof v, 0) != (ssize_t)sizeof v)
-		abort();
-	return v;
+	if (unused == 0) {
+		if (getrandom(values, sizeof values, 0) != (ssize_t)sizeof values)
+			abort();
+		unused = sizeof values / sizeof values[0];
+	}
+	value = values[--unused];
+	values[unused] = 0; /* it may become a secret */
+	return value;
 }
