@@ -18,6 +18,7 @@ struct loop {
 	uv_timer_t deadline_timer; /* wakes the loop at the owner's deadline */
 	uv_poll_t hrtimer;         /* polls hrtimer_fd */
 	int hrtimer_fd;            /* timerfd for deadlines less than 1 ms away */
+	int64_t deadline_us;       /* the owner's deadline in the previous iteration */
 	uv_timer_t timer;          /* for loop_set_timer() */
 	uv_signal_t sigterm;
 	uv_signal_t sigint;
@@ -91,16 +92,21 @@ static void arm_hrtimer(struct loop *l, int64_t wait_us)
 static void on_prepare(uv_prepare_t *prepare)
 {
 	struct loop *l = prepare->data;
+	int64_t deadline_us;
 	int64_t wait_us;
 
 	l->ops.on_iteration(l->ops.arg);
 	if (l->closed)
 		return;
-	wait_us = l->ops.deadline_us(l->ops.arg) - l->ops.now_us(l->ops.arg);
+	deadline_us = l->ops.deadline_us(l->ops.arg);
+	wait_us = deadline_us - l->ops.now_us(l->ops.arg);
 	if (wait_us < 0)
 		wait_us = 0;
-	if (wait_us > 0 && wait_us < TIMER_RESOLUTION_US)
+	/* A deadline that was already known either has armed the timerfd, or was too distant to
+	 * need it. */
+	if (wait_us > 0 && wait_us < TIMER_RESOLUTION_US && deadline_us != l->deadline_us)
 		arm_hrtimer(l, wait_us);
+	l->deadline_us = deadline_us;
 	/* libuv timers are relative to the cached loop time, so refresh it. Round up so that the
 	 * timer does not fire before the deadline. */
 	uv_update_time(&l->uv);
