@@ -373,11 +373,30 @@ size_t streams_count(const struct streams *s)
 	return s->n;
 }
 
+/* Each request reads the first and last event of every stream of its session. They are scattered
+ * over the heap, so load those of the streams after the i-th while that one is processed. */
+static void prefetch_following_events(const struct streams *s, size_t i)
+{
+	enum { DISTANCE = 4 };
+	const struct stream *st;
+
+	if (i + DISTANCE >= s->n)
+		return;
+	st = &s->items[i + DISTANCE];
+	if (event_count(st) > 0) {
+		__builtin_prefetch(&st->events[0]->len);
+		__builtin_prefetch(&st->events[event_count(st) - 1]->len);
+	}
+	if (i + DISTANCE + DISTANCE < s->n)
+		__builtin_prefetch(st[DISTANCE].events);
+}
+
 void streams_at(const struct streams *s, size_t i, struct stream_view *ret)
 {
 	const struct stream *st = &s->items[i];
 
 	assert(i < s->n);
+	prefetch_following_events(s, i);
 	ret->id = st->id;
 	ret->first = st->first;
 	ret->next = st->next;
