@@ -177,10 +177,10 @@ void consensus_flush_if_due(struct consensus *c);
  * the next entry carries the index at no cost. Does nothing unless this node is the leader. */
 void consensus_announce_commit(struct consensus *c);
 
-/* Make the next consensus_announce_commit() send the leader's commit index to the followers without
- * waiting to piggyback it on a log entry, because another member is probably waiting for it. May be
- * called from ops.on_proposal_done. */
-void consensus_expedite_commit(struct consensus *c);
+/* Make consensus_announce_commit() send the leader's current commit index to the member with this
+ * node name without waiting to piggyback it on a log entry, because that member is waiting for it.
+ * May be called from ops.on_proposal_done. */
+void consensus_expedite_commit(struct consensus *c, const char *name);
 
 /* Ensure that the leader has appended an entry in its current term, which must commit before it can
  * serve reads (Raft thesis, 6.4). A new leader does this automatically; repeated calls are

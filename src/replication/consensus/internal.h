@@ -161,6 +161,7 @@ struct send_window {
 	raft_index last;          /* last index queued or in flight, or 0 if none */
 	raft_index match;         /* match index at the last check */
 	raft_index commit_sent;   /* highest commit index conveyed to the member */
+	raft_index commit_wanted; /* see consensus_expedite_commit() */
 	int64_t progress_ms;      /* time of the last send or acknowledgment */
 	int64_t heartbeat_ms;     /* time of the last empty AppendEntries */
 	int64_t rejected_ms;      /* time at which a rejection last reset the window */
@@ -182,6 +183,14 @@ struct commit_announcement {
 	raft_index commit;   /* commit index at the last call */
 	raft_index released; /* members are notified without further delay up to this index */
 	int64_t due_ms;      /* when `released` advances to `commit` */
+};
+
+/* The latest successful reply to AppendEntries that this node has sent. */
+struct sent_acknowledgment {
+	raft_id leader;
+	raft_term term;
+	raft_index index; /* the last one that it acknowledges */
+	int64_t sent_ms;
 };
 
 /* A log entry proposed by this node, tracked from raft_apply() until it commits. */
@@ -340,6 +349,7 @@ struct consensus {
 	struct command_batch batch; /* commands for the next entry */
 	struct group_commit group_commit;
 	struct commit_announcement announcement;
+	struct sent_acknowledgment acknowledgment;
 	struct queue inflights;         /* struct inflight_entry, oldest first */
 	struct inflight_entry *retired; /* entries to free after libraft returns */
 	size_t n_inflight;              /* entries in inflights */

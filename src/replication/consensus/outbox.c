@@ -9,6 +9,7 @@
  *   the entries that follow it.
  * - A snapshot is preceded by the first entry of each term in it.
  * - A reply to a leader with a stale term acknowledges no entries.
+ * - An acknowledgment is not repeated within half a heartbeat interval.
  * - AppendEntries, including heartbeats, goes through send_window.c. */
 #include <assert.h>
 
@@ -188,6 +189,31 @@ static void sanitize_stale_term_reply(struct raft_append_entries_result *m)
 	m->last_log_index = 0;
 }
 
+/* Return whether the leader has just been sent the same acknowledgment, and otherwise remember it.
+ * libraft also replies to each announcement of the commit index, which would wake the leader for
+ * nothing. If the first reply was lost, the reply to the next heartbeat replaces it. */
+static bool repeats_acknowledgment(struct consensus *c, const struct raft_message *m)
+{
+	const struct raft_append_entries_result *result = &m->append_entries_result;
+	struct sent_acknowledgment *last = &c->acknowledgment;
+	const int64_t now_ms = consensus_now_ms(c);
+	const bool is_recent = now_ms - last->sent_ms < (int64_t)c->raft.heartbeat_timeout / 2;
+	const bool is_same = last->leader == m->server_id && last->term == result->term &&
+	                     last->index == result->last_log_index;
+
+	if (result->rejected != 0) {
+		*last = (struct sent_acknowledgment){};
+		return false;
+	}
+	if (is_recent && is_same)
+		return true;
+	*last = (struct sent_acknowledgment){.leader = m->server_id,
+	                                     .term = result->term,
+	                                     .index = result->last_log_index,
+	                                     .sent_ms = now_ms};
+	return false;
+}
+
 static void filter_and_send(struct consensus *c, struct raft_message *m)
 {
 	char name[NODE_NAME_MAX];
@@ -221,6 +247,8 @@ static void filter_and_send(struct consensus *c, struct raft_message *m)
 	case RAFT_APPEND_ENTRIES_RESULT:
 		if (c->stale_message)
 			sanitize_stale_term_reply(&m->append_entries_result);
+		else if (repeats_acknowledgment(c, m))
+			return;
 		break;
 	}
 	send_message(c, m, name);

@@ -14,6 +14,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "replication/consensus/internal.h"
 
@@ -265,9 +266,12 @@ static void send_commit_index(struct consensus *c, struct peer *peer)
 	send_window_heartbeat(c, peer, &m);
 }
 
-void consensus_expedite_commit(struct consensus *c)
+void consensus_expedite_commit(struct consensus *c, const char *name)
 {
-	c->announcement.released = c->raft.commit_index;
+	for (unsigned i = 0; i < MEMBERS_MAX; i++) {
+		if (strcmp(c->peers[i].window.name, name) == 0)
+			c->peers[i].window.commit_wanted = c->raft.commit_index;
+	}
 }
 
 void consensus_announce_commit(struct consensus *c)
@@ -285,8 +289,9 @@ void consensus_announce_commit(struct consensus *c)
 	}
 	for (unsigned i = 0; i < MEMBERS_MAX; i++) {
 		struct peer *peer = &c->peers[i];
+		const raft_index due = MAX(a->released, peer->window.commit_wanted);
 
-		if (peer->window.name[0] != '\0' && peer->window.commit_sent < a->released)
+		if (peer->window.name[0] != '\0' && peer->window.commit_sent < due)
 			send_commit_index(c, peer);
 	}
 }

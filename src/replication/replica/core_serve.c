@@ -42,7 +42,7 @@ static void reply_to_read(struct core *c, const struct requester *to, enum statu
 	if (!to->local) {
 		/* The member cannot serve the read until it has applied this index. */
 		if (st == ST_OK)
-			consensus_expedite_commit(c->consensus);
+			consensus_expedite_commit(c->consensus, to->peer);
 		core_forward(c, to->peer, &f, TRAFFIC_URGENT);
 		return;
 	}
@@ -117,9 +117,9 @@ void core_on_proposal_done(void *arg, uint64_t tag, enum status st, uint64_t ind
 	 * NOLINTNEXTLINE(performance-no-int-to-ptr) */
 	struct proposal *p = (struct proposal *)(uintptr_t)tag;
 
-	/* Forwarded calls and their results reach other nodes as stream events. */
-	if (st == ST_OK && p->appends_event)
-		consensus_expedite_commit(c->consensus);
+	/* The owner of a call reads its journal back before it goes on. */
+	if (st == ST_OK && p->appends_event && !p->from.local)
+		consensus_expedite_commit(c->consensus, p->from.peer);
 	if (st == ST_OK && quorum_exceeds_majority(c)) {
 		if (leader_pending_add_reply(&c->pending, &p->from, c->view.term, index,
 		                             result == NULL ? empty : result, len) == NULL)

@@ -74,11 +74,39 @@ TEST(a_commit_costs_one_extra_message_per_member)
 	rc_close(&rc);
 }
 
+TEST(the_commit_index_is_not_acknowledged)
+{
+	const unsigned leader = start_cluster(3, 1);
+
+	rc.on_send = count_message;
+	messages_to[leader] = 0;
+	expect_prompt_writes(leader);
+	/* Each member acknowledges each entry, and at most one heartbeat. */
+	assert_in_range(messages_to[leader], (rc.n - 1) * WRITES, (rc.n - 1) * (WRITES + 1));
+	rc_close(&rc);
+}
+
+TEST(every_heartbeat_is_acknowledged)
+{
+	enum { HEARTBEATS = 10 };
+	const unsigned leader = start_cluster(3, 1);
+
+	rc.on_send = count_message;
+	messages_to[leader] = 0;
+	rc_run_ms(&rc, HEARTBEATS * HEARTBEAT_MS);
+	assert_in_range(messages_to[leader], (rc.n - 1) * (HEARTBEATS - 1),
+	                (rc.n - 1) * (HEARTBEATS + 1));
+	rc_close(&rc);
+}
+
+enum waiter { WAITER_NONE, WAITER_FOLLOWER, WAITER_OTHER_FOLLOWER };
+
 /* Commit one write after another, and count the messages sent to one follower meanwhile. */
-static unsigned messages_for_consecutive_writes(bool expedite)
+static unsigned messages_for_consecutive_writes(enum waiter waiter)
 {
 	const unsigned leader = start_cluster(3, 1);
 	const unsigned follower = (leader + 1) % 3;
+	const unsigned other = (leader + 2) % 3;
 	struct consensus *c = rc.nodes[leader].consensus;
 
 	rc.latency_us = 0;
@@ -88,8 +116,10 @@ static unsigned messages_for_consecutive_writes(bool expedite)
 		enum status st;
 
 		assert_true(rc_wait(&rc, rc_create_session(&rc, leader, n, &st), APPLY_MS));
-		if (expedite)
-			consensus_expedite_commit(c);
+		if (waiter == WAITER_FOLLOWER)
+			consensus_expedite_commit(c, rc.nodes[follower].name);
+		if (waiter == WAITER_OTHER_FOLLOWER)
+			consensus_expedite_commit(c, rc.nodes[other].name);
 		consensus_announce_commit(c);
 	}
 	rc_close(&rc);
@@ -98,6 +128,8 @@ static unsigned messages_for_consecutive_writes(bool expedite)
 
 TEST(consecutive_writes_cost_no_extra_messages_unless_expedited)
 {
-	assert_in_range(messages_for_consecutive_writes(false), WRITES, WRITES + 1);
-	assert_in_range(messages_for_consecutive_writes(true), 2 * WRITES, 2 * WRITES + 1);
+	assert_in_range(messages_for_consecutive_writes(WAITER_NONE), WRITES, WRITES + 1);
+	assert_in_range(messages_for_consecutive_writes(WAITER_OTHER_FOLLOWER), WRITES, WRITES + 1);
+	assert_in_range(messages_for_consecutive_writes(WAITER_FOLLOWER), 2 * WRITES,
+	                2 * WRITES + 1);
 }
