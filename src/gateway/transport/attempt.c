@@ -40,6 +40,7 @@
 
 #include "gateway/call/journal_index.h"
 #include "gateway/core/digest.h"
+#include "gateway/frontend/tables.h"
 #include "gateway/revision/store.h"
 #include "gateway/transport/reissue.h"
 #include "gateway/transport/request.h"
@@ -204,9 +205,12 @@ static bool permissions_may_have_changed(const struct mcp_request *request)
 {
 	const struct gateway *gw = request->gateway;
 	const struct user_identity *identity = &request->caller->identity;
-	const int64_t since_ms = frontend_wall_ms(gw->frontend) - JOURNAL_RETENTION_MS;
+	const int64_t since_ms = frontend_agreed_wall_ms(gw->frontend) - JOURNAL_RETENTION_MS;
+	const int64_t loaded_ago_ms =
+	    (frontend_now_us(gw->frontend) - revision_loaded_us(gw)) / 1000;
 
-	if (revision_replaced_ms(gw) > since_ms)
+	/* The revision's own time is from another clock, and precedes its loading here. */
+	if (revision_replaced_ms(gw) != 0 && loaded_ago_ms < JOURNAL_RETENTION_MS)
 		return true;
 	if (identity->login_id == NULL)
 		return false;
