@@ -49,7 +49,7 @@ static void free_row(void *record)
 }
 
 /* Return the parsed row at index, borrowed, and store its key in ret_name. */
-static const json_t *record_at(size_t index, char ret_name[NAME_SIZE])
+static json_t *record_at(size_t index, char ret_name[NAME_SIZE])
 {
 	const struct table_row *row = &shared.mirror.rows[index];
 
@@ -88,19 +88,24 @@ json_t *shared_secrets_describe(void)
 	return all;
 }
 
-/* While the key file is missing or wrong, the servers keep the values that they have. */
+/* While the key file is missing or wrong, the servers keep the values that they have. A record
+ * keeps its value until its row changes, so that one change does not decrypt all rows. */
 static json_t *open_all_rows(void)
 {
 	json_t *values = json_object();
 
 	for (size_t i = 0; i < shared.mirror.n_rows; i++) {
 		char name[NAME_SIZE];
-		const json_t *record = record_at(i, name);
-		json_t *value = shared_secret_open(secrets_keyring(), name, record);
+		json_t *record = record_at(i, name);
+		json_t *value = json_object_get(record, "opened");
 
 		if (value == NULL)
-			value = json_incref(json_object_get(shared.values, name));
-		(void)json_object_set_new(values, name, value != NULL ? value : json_null());
+			(void)json_object_set_new(
+			    record, "opened", shared_secret_open(secrets_keyring(), name, record));
+		value = json_object_get(record, "opened");
+		if (value == NULL)
+			value = json_object_get(shared.values, name);
+		(void)json_object_set(values, name, value != NULL ? value : json_null());
 	}
 	return values;
 }
