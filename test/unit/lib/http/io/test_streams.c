@@ -234,16 +234,19 @@ TEST(ipv4_and_ipv6_are_served_on_one_port)
 TEST(total_buffer_memory_is_limited)
 {
 	static const char payload[HTTP_OUT_MAX / 2];
-	const unsigned max_streams = HTTP_BUFFERED_MAX / HTTP_OUT_MAX;
+	AUTO_BUF sample = buf_with_limit(SIZE_MAX);
+	unsigned max_streams;
 	struct http_fixture s;
-	int fd[HTTP_BUFFERED_MAX / HTTP_OUT_MAX + 1];
+	int fd[HTTP_BUFFERED_MAX / sizeof payload + 1];
 
+	/* A buffer counts with its capacity, which exceeds its contents. */
+	buf_bytes(&sample, payload, sizeof payload);
+	max_streams = (unsigned)(HTTP_BUFFERED_MAX / sample.cap);
 	fixture_open(&s);
 	for (unsigned i = 0; i <= max_streams; i++) {
 		fd[i] = connect_client(&s);
 		send_text(fd[i], stream_request);
 		run_until_count(&s, &s.requests, i + 1);
-		/* A buffer grows to twice the size last needed. */
 		assert_false(http_server_write(s.server, s.pending_conn, payload, sizeof payload));
 		uv_run(&s.loop, UV_RUN_NOWAIT);
 	}
