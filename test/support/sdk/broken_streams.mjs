@@ -11,7 +11,10 @@ const delays = [];
 const open = {}; // for "idle" and "call": a function that breaks the stream, once it has had data
 
 async function until(condition) {
-  while (!condition()) await sleep(10);
+  const late = new Error(`timed out waiting for ${condition}`); // has the caller's stack
+  for (const end = Date.now() + 60000; !condition(); await sleep(10)) {
+    if (Date.now() > end) throw Object.assign(late, { delays });
+  }
 }
 
 function kindOf({ method, headers, body }) {
@@ -46,12 +49,14 @@ async function breakStream(kind) {
 
 async function connect(transport) {
   const client = new Client({ name: "broken-streams", version: "1" });
+  client.onerror = (error) => console.error(error.message, error.cause ?? "");
   await client.connect(transport);
   await until(() => transport._serverRetryMs);
   return client;
 }
 
-await Promise.all(Array.from({ length: OTHER_CLIENTS }, () => connect(new StreamableHTTPClientTransport(new URL(idleUrl)))));
+// In turn, because a node with 1,024 open files has no room for a second connection of each.
+for (let i = 0; i < OTHER_CLIENTS; i++) await connect(new StreamableHTTPClientTransport(new URL(idleUrl)));
 const transport = new StreamableHTTPClientTransport(new URL(idleUrl), { fetch: breakableFetch });
 const chooseDelay = transport._getNextReconnectionDelay.bind(transport);
 transport._getNextReconnectionDelay = (attempt) => {
