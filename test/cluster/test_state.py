@@ -21,7 +21,7 @@ class Clocks(State):
         for node in self.nodes:
             self.set_clock(node, 0)
             node.settings = {
-                "LD_PRELOAD": os.path.join(self.build, "test/lab/libwallclock.so"),
+                "LD_PRELOAD": self.preloadable("libwallclock.so"),
                 "WALLCLOCK": self.clock(node),
             }
 

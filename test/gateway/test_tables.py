@@ -28,7 +28,7 @@ class Cluster(SignInCluster):
         self.set_clock(0)
         for node in self.nodes:
             node.settings.update(
-                LD_PRELOAD=os.path.join(self.build, "test/lab/libwallclock.so"),
+                LD_PRELOAD=self.preloadable("libwallclock.so"),
                 WALLCLOCK=os.path.join(self.directory, "clock" if node is self.wrong else "clocks"),
             )
 

@@ -595,6 +595,13 @@ class Lab:
     def program(self, name):
         return os.path.join(self.programs, name)
 
+    def preloadable(self, name):
+        """Return the path of a library of the lab for LD_PRELOAD, which cannot have a space."""
+        link = os.path.join(self.directory, name)
+        if not os.path.lexists(link):
+            os.symlink(os.path.abspath(os.path.join(self.build, "test/lab", name)), link)
+        return link
+
     def __enter__(self):
         return self
 

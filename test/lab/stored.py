@@ -6,7 +6,6 @@ Stored data names its node, its identity provider and its upstreams, so those ha
 import contextlib
 import hashlib
 import json
-import os
 import pathlib
 
 from lab import TOP, WAIT_TIMEOUT_S, server_source, wait_until
@@ -103,6 +102,4 @@ class StoredCluster(SignInCluster):
     def shift_clock(self, seconds):
         clock = pathlib.Path(self.directory, "clock")
         clock.write_text(str(int(seconds)), "ascii")
-        self.settings.update(
-            LD_PRELOAD=os.path.join(self.build, "test/lab/libwallclock.so"), WALLCLOCK=str(clock)
-        )
+        self.settings.update(LD_PRELOAD=self.preloadable("libwallclock.so"), WALLCLOCK=str(clock))

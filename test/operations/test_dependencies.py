@@ -374,9 +374,7 @@ def test_all_clocks(web, days):
     """a wrong time on all nodes affects only what expires, and ends no session or login"""
     with SignInCluster(3, web=web) as lab:
         clock = write_private(os.path.join(lab.directory, "clock"), "0")
-        lab.settings.update(
-            LD_PRELOAD=os.path.join(lab.build, "test/lab/libwallclock.so"), WALLCLOCK=clock
-        )
+        lab.settings.update(LD_PRELOAD=lab.preloadable("libwallclock.so"), WALLCLOCK=clock)
         node = lab.serve("web").nodes[0]
         lab.wait_ready()
         client = Client(lab, "alice").redeem()

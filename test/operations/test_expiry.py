@@ -1,7 +1,6 @@
 """Certificates and API keys are announced before they expire, and short-lived ones cause no alarm."""
 
 import json
-import os
 import pathlib
 import time
 
@@ -106,7 +105,7 @@ def test_expiring_keys(tmp_path):
     with Gateway() as lab:
         lab.settings.update(
             team.SETTINGS,
-            LD_PRELOAD=os.path.join(lab.build, "test/lab/libwallclock.so"),
+            LD_PRELOAD=lab.preloadable("libwallclock.so"),
             WALLCLOCK=str(clock),
         )
         node = lab.serve().nodes[0]

@@ -80,7 +80,8 @@ def slow_fsync(ms):
     """Return the settings that delay each fsync() of a node."""
     library = os.path.join(build_directory(), "test/lab/libslowsync.so")
     assert os.path.exists(library), f"{library} has not been built"
-    return {"LD_PRELOAD": library, "SLOWSYNC_MS": str(ms)}
+    directory, name = os.path.split(library)  # LD_PRELOAD cannot have a space
+    return {"LD_LIBRARY_PATH": directory, "LD_PRELOAD": name, "SLOWSYNC_MS": str(ms)}
 
 
 @pytest.mark.default_timeouts
