@@ -17,7 +17,7 @@ run_command('ln', '-sfnr', meson.project_source_root() / 'scripts',
 erlmcp_deps = [base_dep, os_dep, net_dep, http_io_dep, config_dep, bridge_dep, upstream_dep,
   api_dep, node_dep, cli_dep]
 erlmcp_exe = executable('erlmcp', erlmcp_src, hold_point_src, c_args: hold_point_args,
-  link_args: '-Wl,--build-id', dependencies: erlmcp_deps, install: true)
+  dependencies: erlmcp_deps, install: true)
 
 # A library, so that unit tests and fuzzers can link the subcommands.
 admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/mtu.c',

@@ -97,5 +97,9 @@ def test_reproducible_packaging(checkouts, tmp_path):
     """the package, the symbols and the chart do not depend on the directory, time or umask"""
     one, other = checkouts
     stand_in = tmp_path / "empty"  # compressing the real programs would take much longer
-    subprocess.run(["cc", "-g", "-o", stand_in, "-xc", "-"], input=b"int main(void) {}", check=True)
+    subprocess.run(
+        ["cc", "-g", "-Wl,--build-id", "-o", stand_in, "-xc", "-"],
+        input=b"int main(void) {}",
+        check=True,
+    )
     assert one.package(stand_in) == other.package(stand_in)

@@ -12,7 +12,7 @@ channel_exe = executable('erlmcp-channel', erlmcp_src, 'programs/channel.c', dep
   link_args: '-Wl,--wrap=node_init_api,--wrap=node_metrics_on_iteration,--wrap=loop_close,--wrap=control_server_free')
 # A node that crashes or hangs on request.
 defects_exe = executable('erlmcp-defects', erlmcp_src, 'programs/defects.c', dependencies: erlmcp_deps,
-  link_args: '-Wl,--build-id,--wrap=hang_watch_progress,--wrap=json_stringn_nocheck,--wrap=catalog_resolve')
+  link_args: '-Wl,--wrap=hang_watch_progress,--wrap=json_stringn_nocheck,--wrap=catalog_resolve')
 freeze_exe = executable('freeze', 'programs/freeze.c')
 # The last of -shared and the sanitizer build's -no-pie wins.
 # Clang links the sanitizers' runtime only into programs, so these libraries do without it.
