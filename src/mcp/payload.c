@@ -520,37 +520,39 @@ bool payload_find(struct bytes_view text, const char *key, struct bytes_view *re
 }
 
 /* Return whether JSON text has what looks like an escape sequence for a character of key. */
-static bool has_escape_for(const char *text, const char *key)
+static bool has_escape_for(struct bytes_view text, const char *key)
 {
 	static const char prefix[] = "\\u00";
+	const uint8_t *const end = text.at + text.len;
+	const uint8_t *at = memchr(text.at, '\\', text.len);
 
-	if (strpbrk(key, "\"\\/\b\f\n\r\t") != NULL) /* these also have short ones */
-		return strchr(text, '\\') != NULL;
-	while ((text = strstr(text, prefix)) != NULL) {
+	if (at == NULL || strpbrk(key, "\"\\/\b\f\n\r\t") != NULL) /* these also have short ones */
+		return at != NULL;
+	while ((at = text_find((struct bytes_view){at, (size_t)(end - at)}, prefix)) != NULL) {
 		int high;
 		int low;
 
-		text += strlen(prefix);
-		high = hex_digit_value((uint8_t)text[0]);
-		low = high < 0 ? -1 : hex_digit_value((uint8_t)text[1]);
+		at += strlen(prefix);
+		high = hex_digit_value(at[0]); /* an opaque value ends with a NUL */
+		low = high < 0 ? -1 : hex_digit_value(at[1]);
 		if (low >= 0 && memchr(key, high * 16 + low, strlen(key)) != NULL)
 			return true;
 	}
 	return false;
 }
 
-/* Jansson terminates its strings, and JSON has no NUL. strstr() is much faster than memmem(). */
 bool payload_may_have_key(const json_t *value, const char *key)
 {
-	const char *text = (const char *)payload_bytes(value).at;
+	const struct bytes_view text = payload_bytes(value);
+	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
 
-	if (!payload_is_opaque(value) || key[0] == '\0')
+	if (!payload_is_opaque(value))
 		return value != NULL;
-	for (const char *at = text; (at = strstr(at, key)) != NULL; at++) {
-		if (at > text && at[-1] == '"' && at[strlen(key)] == '"')
-			return true;
-	}
-	return has_escape_for(text, key);
+	buf_u8(&quoted, '"');
+	buf_bytes(&quoted, key, strlen(key));
+	buf_bytes(&quoted, "\"", sizeof "\"");
+	json_require_memory(&quoted);
+	return text_find(text, (const char *)quoted.base) != NULL || has_escape_for(text, key);
 }
 
 json_t *payload_member(const json_t *object, const char *key)

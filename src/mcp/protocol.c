@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/text.h"
 #include "mcp/payload.h"
 
 static const char *const version_names[MCP_VERSIONS] = {
@@ -159,7 +160,7 @@ bool mcp_result_is_error(struct bytes_view result)
 	struct bytes_view value;
 	const uint8_t *at;
 
-	while (rest.len > 0 && (at = memmem(rest.at, rest.len, key, strlen(key))) != NULL) {
+	while ((at = text_find(rest, key)) != NULL) {
 		const uint8_t *const end = rest.at + rest.len;
 
 		at += strlen(key);

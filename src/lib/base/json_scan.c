@@ -1,8 +1,8 @@
 #include "lib/base/json_scan.h"
 
-#include <endian.h>
 #include <string.h>
 
+#include "lib/base/byte_vector.h"
 #include "lib/base/json.h"
 #include "lib/base/text.h"
 #include "lib/base/utf8.h"
@@ -47,27 +47,48 @@ uint8_t json_scan_peek(struct json_scanner *s)
 
 /* --- Scalars --------------------------------------------------------------------------------- */
 
-/* Return the first quote, backslash, control character or non-ASCII byte, or end. Examines eight
- * bytes at a time. A borrow can set a false flag, but only above a true one. */
+/* Return the first quote, backslash, control character or non-ASCII byte, or end. */
 static inline const uint8_t *skip_plain_text(const uint8_t *at, const uint8_t *end)
 {
-	const uint64_t ones = 0x0101010101010101;
+	for (; end - at >= BYTE_VECTOR_LEN; at += BYTE_VECTOR_LEN) {
+		const byte_vector bytes = byte_vector_load(at);
+		const size_t plain =
+		    byte_vector_first((bytes < ' ') | (bytes == '"') | (bytes == '\\'));
 
-	for (; end - at >= 8; at += 8) {
-		uint64_t word;
-		uint64_t flags;
-
-		memcpy(&word, at, sizeof word);
-		word = le64toh(word);
-		flags = (word | (word - ones * ' ') | ((word ^ (ones * '"')) - ones) |
-		         ((word ^ (ones * '\\')) - ones)) &
-		        (ones * 0x80);
-		if (flags != 0)
-			return at + __builtin_ctzll(flags) / 8;
+		if (plain < BYTE_VECTOR_LEN)
+			return at + plain;
 	}
 	while (at < end && *at >= ' ' && *at < 0x80 && *at != '"' && *at != '\\')
 		at++;
 	return at;
+}
+
+/* Skip plain text and the escapes \", \n, \r and \t, which source code has every few bytes. Neither
+ * `at` nor the result is inside an escape. The result may precede more such text.
+ *
+ * Each byte is examined together with the next one. An escaped backslash ends the run, so every
+ * backslash before that starts an escape. */
+static inline const uint8_t *skip_escaped_text(const uint8_t *at, const uint8_t *end)
+{
+	const uint8_t *const start = at;
+
+	if (at == end || *at == '"')
+		return at;
+	for (; end - at > BYTE_VECTOR_LEN; at += BYTE_VECTOR_LEN) {
+		const byte_vector bytes = byte_vector_load(at);
+		const byte_vector next = byte_vector_load(at + 1);
+		const byte_vector escapes = bytes == '\\';
+		const byte_vector quotes = next == '"';
+		const byte_vector common = quotes | (next == 'n') | (next == 'r') | (next == 't');
+		const size_t skipped =
+		    byte_vector_first((bytes < ' ') | (escapes & ~common) | (quotes & ~escapes));
+
+		if (skipped < BYTE_VECTOR_LEN) {
+			at += skipped;
+			break;
+		}
+	}
+	return at > start && at[-1] == '\\' ? at + 1 : at;
 }
 
 /* Return the UTF-16 code unit of the \uXXXX escape at `at`, or -1 if there is none. */
@@ -128,7 +149,7 @@ static bool scan_string(struct json_scanner *s)
 		} else if (*at != '\\') {
 			return fail_at(s, at, "unescaped control character in a string");
 		} else if (end - at >= 2 && unescaped[at[1]] != 0) {
-			at += 2;
+			at = skip_escaped_text(at + 2, end);
 		} else if (read_unicode_escape(at, end) >= 0) {
 			at += UNICODE_ESCAPE_LEN;
 		} else {

@@ -2,6 +2,31 @@
 
 #include <ctype.h>
 
+#include "lib/base/byte_vector.h"
+
+/* Few positions have both the first and the last byte of the word. */
+const uint8_t *text_find(struct bytes_view text, const char *word)
+{
+	const size_t len = strlen(word);
+	const signed char first = (signed char)word[0];
+	const signed char last = (signed char)word[len - 1];
+	size_t at = 0;
+
+	while (text.len - at >= len + BYTE_VECTOR_LEN) {
+		const byte_vector starts = byte_vector_load(text.at + at) == first;
+		const byte_vector ends = byte_vector_load(text.at + at + len - 1) == last;
+		const size_t skipped = byte_vector_first(starts & ends);
+
+		at += skipped;
+		if (skipped == BYTE_VECTOR_LEN)
+			continue;
+		if (memcmp(text.at + at, word, len) == 0)
+			return text.at + at;
+		at++;
+	}
+	return text.len == 0 ? NULL : memmem(text.at + at, text.len - at, word, len);
+}
+
 void text_lowercase(char *text)
 {
 	for (; *text != '\0'; text++)

@@ -3,12 +3,17 @@
 #define LIB_BASE_TEXT_H
 
 #include "lib/base/buf.h"
+#include "lib/base/cursor.h"
 
 /* Return whether text starts with prefix. */
 static inline bool text_starts_with(const char *text, const char *prefix)
 {
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
+
+/* Return the first occurrence of word, which must not be empty, in text, or NULL. This is memmem()
+ * for a short word in a long text, where it is several times as fast. */
+const uint8_t *text_find(struct bytes_view text, const char *word);
 
 /* Convert text to lowercase in place. */
 void text_lowercase(char *text);
