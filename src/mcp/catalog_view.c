@@ -302,6 +302,8 @@ static const struct catalog_source *find_only_candidate(struct catalog_view *vie
 
 static const struct catalog_source *find_qualified(const struct catalog_view *view, const char *uri)
 {
+	if (!text_starts_with(uri, CATALOG_URI_SCHEME))
+		return NULL;
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
 		if (catalog_source_qualifier_length(s, uri) > 0)
 			return s;

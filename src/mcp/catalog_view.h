@@ -38,7 +38,7 @@ enum {
 struct catalog_source {
 	const char *name;       /* of the upstream; NULL for the node's own catalog */
 	const char *prefix;     /* of tool and prompt names; needs no escaping in JSON */
-	const char *uri_prefix; /* of qualified URIs; needs no escaping; NULL if there are none */
+	const char *uri_prefix; /* starts with CATALOG_URI_SCHEME and needs no escaping, or NULL */
 	const struct catalog *catalog;
 	/* The client's overrides, or NULL. Their names are looked up in overrides, not catalog. */
 	const struct list_set *overridden;
