@@ -49,6 +49,7 @@ struct upstream_set {
 	struct queue awaiting_turn; /* upstreams that have such instances */
 	unsigned chore_cost;        /* spent since the last tick began */
 	unsigned discoveries;       /* likewise */
+	unsigned stream_releases;   /* likewise */
 	unsigned rediscoveries;     /* counted separately, so that retries delay no first attempt */
 
 	/* The set of a trial (upstream/trial.h) has no callbacks that reach clients or other nodes.

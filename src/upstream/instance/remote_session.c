@@ -26,6 +26,7 @@
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/handover.h"
+#include "upstream/instance/schedule.h"
 #include "upstream/instance/state.h"
 #include "upstream/transport/http.h"
 #include "upstream/transport/transport.h"
@@ -575,6 +576,10 @@ void remote_session_tick(struct instance *inst, int64_t now_ms)
 		return;
 	if (inst->upstream->set->serving_ms > remote->serving_ms)
 		remote->serving_ms = inst->upstream->set->serving_ms;
-	mcp_http_set_listening(http_of(inst), !instance_is_released(inst) &&
-	                                          now_ms - remote->serving_ms < STREAM_RELEASE_MS);
+	if (now_ms - remote->serving_ms < STREAM_RELEASE_MS)
+		remote->has_released_stream = false;
+	else if (!remote->has_released_stream)
+		remote->has_released_stream = schedule_take_release(inst);
+	mcp_http_set_listening(http_of(inst),
+	                       !instance_is_released(inst) && !remote->has_released_stream);
 }

@@ -68,15 +68,16 @@ struct remote_session {
 	char identity[REMOTE_SESSION_IDENTITY_SIZE]; /* of the settings at the last start */
 	bool unsaved;                                /* record is not known to be committed */
 	bool rejected;                               /* the store has no room for it */
-	bool keep;           /* the instance is failing, but its session may be intact */
-	bool continued;      /* the open session was inherited, along with its subscriptions */
-	bool has_waiting;    /* calls may be waiting to be sent */
-	bool is_pinged;      /* "pinged" of the next record */
-	bool is_unattended;  /* the session was inherited, and the instance has yet to start */
-	bool is_unprompted;  /* it has started only in order to listen to that session */
-	int64_t ping_due_ms; /* from then on, the server's next ping may be near */
-	int64_t retry_ms;    /* when to submit record again, or 0 */
-	int64_t serving_ms;  /* when this node was last seen to have a quorum */
+	bool keep;                /* the instance is failing, but its session may be intact */
+	bool continued;           /* the open session was inherited, along with its subscriptions */
+	bool has_waiting;         /* calls may be waiting to be sent */
+	bool is_pinged;           /* "pinged" of the next record */
+	bool is_unattended;       /* the session was inherited, and the instance has yet to start */
+	bool is_unprompted;       /* it has started only in order to listen to that session */
+	int64_t ping_due_ms;      /* from then on, the server's next ping may be near */
+	int64_t retry_ms;         /* when to submit record again, or 0 */
+	int64_t serving_ms;       /* when this node was last seen to have a quorum */
+	bool has_released_stream; /* it has closed the GET stream for lack of one */
 };
 
 /* Return whether an earlier owner has left a session for the instance of key. */

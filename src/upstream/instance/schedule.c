@@ -138,6 +138,7 @@ void schedule_grant_turns(struct upstream_set *set)
 	/* A busy node has room for one refresh and one discovery. */
 	set->chore_cost = is_busy ? CHORE_COST_PER_TICK - CHORE_REFRESH : 0;
 	set->discoveries = set->rediscoveries = is_busy ? DISCOVERIES_PER_TICK - 1 : 0;
+	set->stream_releases = 0;
 	while (set->chore_cost < CHORE_COST_PER_TICK && !queue_empty(&set->awaiting_turn)) {
 		struct upstream *up =
 		    CONTAINER_OF(set->awaiting_turn.next, struct upstream, turn_link);
@@ -158,6 +159,13 @@ bool schedule_take_discovery(struct upstream *up)
 	unsigned *started = up->refreshed_ms == 0 ? &up->set->discoveries : &up->set->rediscoveries;
 
 	return up->config->url == NULL || (*started)++ < DISCOVERIES_PER_TICK;
+}
+
+bool schedule_take_release(struct instance *inst)
+{
+	if (!instance_is_idle(inst) || json_object_size(inst->subscriptions) > 0)
+		return true;
+	return inst->upstream->set->stream_releases++ < RELEASES_OF_STREAMS_PER_TICK;
 }
 
 bool schedule_take_turn(struct instance *inst, enum chore chore)

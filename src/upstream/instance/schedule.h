@@ -31,6 +31,7 @@ enum chore {
 enum {
 	CHORE_COST_PER_TICK = 20,
 	DISCOVERIES_PER_TICK = 5,
+	RELEASES_OF_STREAMS_PER_TICK = 20,
 	DOZE_MS = 1000,   /* between the ticks of a dozing instance */
 	SLEEP_MS = 10000, /* and of a sleeping one */
 };
@@ -70,6 +71,11 @@ bool schedule_take_spare_turn(struct upstream_set *set, enum chore chore);
 /* Return whether the upstream may start an instance for its catalog now, or must ask again in the
  * next tick. Hundreds of TLS handshakes at once would stall the HTTP thread of a starting node. */
 bool schedule_take_discovery(struct upstream *up);
+
+/* Return whether a node without a quorum may close the instance's GET stream now, or must ask again
+ * in its next tick. Thousands of closing connections would hold up the servers' other clients. An
+ * instance with calls or subscriptions is the likeliest to get a new owner, and never waits. */
+bool schedule_take_release(struct instance *inst);
 
 /* Initialize ret_due with the upstream's instances that need a tick at the monotonic now_ms. */
 void schedule_collect_due(struct upstream *up, int64_t now_ms, struct queue *ret_due);

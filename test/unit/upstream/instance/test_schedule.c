@@ -318,6 +318,24 @@ TEST(sessions_do_not_sleep_without_a_quorum)
 	assert_int_equal(f.popular->n_sleeping, 0);
 }
 
+TEST(streams_are_released_in_turns_unless_they_have_subscriptions)
+{
+	struct instance *subscribed = f.sessions[HERD].inst;
+
+	for (unsigned round = 0; round < 2; round++) {
+		unsigned released = 0;
+
+		tick();
+		for (size_t i = 0; i < HERD; i++)
+			released += schedule_take_release(f.sessions[i].inst);
+		assert_int_equal(released, 20);
+	}
+	assert_false(schedule_take_release(subscribed));
+	json_decref(subscribed->subscriptions);
+	subscribed->subscriptions = json_pack("{s:b}", "file:///a", true);
+	assert_true(schedule_take_release(subscribed));
+}
+
 TEST(single_change_is_fetched_in_the_next_tick)
 {
 	for (int i = 0; i < 2; i++) {
