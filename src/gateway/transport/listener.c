@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
@@ -24,6 +25,10 @@ enum {
 	TRIM_BYTES_MIN = 64 << 10, /* less is not worth a write */
 	/* A client responds to a notification by fetching its lists, which can be megabytes. */
 	NOTIFICATIONS_PER_TICK = 3,
+	/* Streams that open at over this rate are those of a failed node. Their handshakes leave
+	 * as little time for lists as a busy node has. */
+	USUAL_OPENINGS_PER_TICK = 1,
+	OPENINGS_REMEMBERED_MAX = 10 * USUAL_OPENINGS_PER_TICK,
 	REVIEWS_PER_TICK = 100,
 	SCANS_PER_TICK = 100,
 };
@@ -35,6 +40,7 @@ struct listeners {
 	struct queue review_queue;
 	struct queue notification_queue;
 	unsigned notifications_left; /* until the next tick */
+	unsigned recent_openings;    /* of streams; drains at the usual rate */
 };
 
 /* A client without priming events learns its reconnection delay from the notification with an ID
@@ -681,13 +687,16 @@ static void scan_next_listeners(struct listeners *listeners, int64_t now_us)
 
 void listeners_tick(struct gateway *gw)
 {
-	const bool is_busy = frontend_is_busy(gw->frontend);
+	struct listeners *listeners = gw->listeners;
+	const bool is_crowded = listeners->recent_openings > OPENINGS_REMEMBERED_MAX / 2;
+	const bool is_busy = frontend_is_busy(gw->frontend) || is_crowded;
 
-	review_next_listeners(gw->listeners);
-	gw->listeners->notifications_left = is_busy ? 1 : NOTIFICATIONS_PER_TICK;
+	listeners->recent_openings -= MIN(listeners->recent_openings, USUAL_OPENINGS_PER_TICK);
+	review_next_listeners(listeners);
+	listeners->notifications_left = is_busy ? 1 : NOTIFICATIONS_PER_TICK;
 	listeners_send_pending(gw);
 	flush_listeners(gw);
-	scan_next_listeners(gw->listeners, frontend_now_us(gw->frontend));
+	scan_next_listeners(listeners, frontend_now_us(gw->frontend));
 }
 
 static void free_listener(struct cleanup *cleanup)
@@ -735,6 +744,8 @@ struct change_listener *change_listener_open(struct response *response, json_t *
 	response->source = &listener->cleanup;
 	response->request->client.listening = true;
 	queue_push(&response->gateway->listeners->all, &listener->link);
+	if (response->gateway->listeners->recent_openings < OPENINGS_REMEMBERED_MAX)
+		response->gateway->listeners->recent_openings++;
 	listener->scanned_us = frontend_now_us(frontend);
 	queue_init(&listener->flush_link);
 	queue_init(&listener->session_link);

@@ -14,7 +14,11 @@ enum {
 	STREAMS_PER_STEP = 12,
 	STEP_MS = 100,
 	RETRY_MAX_MS = 30000,
-	STEPS = (RETRY_MAX_MS - SSE_RETRY_MS) / STEP_MS + 1,
+	/* With more streams than a team's, the schedule starts late. The load balancer spends that
+	 * time closing their connections, and the calls that the failure has held up go first. */
+	FEW_STREAMS_MAX = 150,
+	LATE_START_MS = 3500,
+	STEPS = (RETRY_MAX_MS - SSE_RETRY_MS - LATE_START_MS) / STEP_MS + 1,
 	LONG_OUTAGE_MS = 20000, /* the delay stops growing, at 10 to 25 seconds */
 
 	REPORT_INTERVAL_US = 1000000, /* for a call that keeps running */
@@ -76,6 +80,14 @@ static void send_delay(const struct idle_stream *stream, int delay_ms)
 
 /* --- The schedule ---------------------------------------------------------------------------- */
 
+static int scheduled_delay_ms(const struct idle_stream *stream)
+{
+	const struct reconnections *r = stream->request->gateway->reconnections;
+	const int start_ms = r->count > FEW_STREAMS_MAX ? LATE_START_MS : 0;
+
+	return SSE_RETRY_MS + start_ms + (int)stream->step * STEP_MS;
+}
+
 /* Return the first step with room, or else the emptiest one. */
 static size_t find_step(const struct reconnections *r)
 {
@@ -128,12 +140,15 @@ static void restore_later(struct idle_stream *stream)
 
 int idle_stream_take_delay_ms(struct idle_stream *stream)
 {
+	const int delay_ms = scheduled_delay_ms(stream);
+
 	if (may_share_delay(stream->request) && is_busy(stream->request)) {
 		restore_later(stream);
 		return SSE_RETRY_MS;
 	}
-	stream->sent_us = frontend_now_us(stream->request->gateway->frontend);
-	return SSE_RETRY_MS + (int)stream->step * STEP_MS;
+	if (delay_ms > SSE_RETRY_MS)
+		stream->sent_us = frontend_now_us(stream->request->gateway->frontend);
+	return delay_ms;
 }
 
 void idle_stream_advance(struct idle_stream *stream)
@@ -184,7 +199,7 @@ static void mark_busy(struct gateway *gw, uint64_t session)
 	r->busy_until_us[session % BUSY_BUCKETS] = now_us + BUSY_US;
 	QUEUE_EACH (struct idle_stream, stream, &r->by_session[session % GATEWAY_BUCKETS],
 	            session_link) {
-		if (stream->step == 0 || session_digest(stream->request) != session)
+		if (session_digest(stream->request) != session)
 			continue;
 		/* A long delay may have crossed this report, and replaced that of the call. */
 		if (stream->sent_us != 0 && now_us - stream->sent_us < BUSY_US)

@@ -3,7 +3,7 @@
  * A node that fails cannot send a delay, so its clients must already hold the right ones. A call
  * should resume at once. Thousands of idle streams should not, because their TLS handshakes would
  * hold up the calls. Each idle stream therefore has a place in a schedule that brings back 120 per
- * second, however many are opened later.
+ * second, however many are opened later. Above 3,100 streams, the rate grows instead of the delay.
  *
  * The TypeScript SDK keeps only the last delay of any of its streams, which may be at different
  * nodes. So nodes tell each other which sessions have a call with a stream. Such a session is busy,
@@ -30,7 +30,7 @@ enum { SSE_RETRY_MS = 400 };
 struct idle_stream {
 	struct mcp_request *request; /* NULL if it has no place in the schedule */
 	size_t step;                 /* its place */
-	int64_t sent_us;             /* when its client was last told that delay */
+	int64_t sent_us;             /* when its client was last told a long delay */
 	struct queue session_link;
 	struct queue restore_link; /* linked while its client may hold a short delay */
 	int64_t restore_us;

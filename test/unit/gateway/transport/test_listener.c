@@ -155,6 +155,7 @@ static int setup(void **state)
 		client->request.session.id.bytes[6] = (uint8_t)(i >> 8);
 		client->request.session.id.bytes[7] = (uint8_t)i;
 		client->listener = change_listener_open(&client->response, NULL);
+		listeners_tick(&gateway);
 	}
 	return 0;
 }
@@ -272,14 +273,49 @@ static void close_stream(size_t client)
 	clients[client].listener = NULL;
 }
 
+static void report_busy(size_t client)
+{
+	const uint8_t message[9] = {BUSY_SESSIONS, [7] = (uint8_t)(client >> 8), (uint8_t)client};
+
+	reconnections_on_peer_message(&gateway, 1, (struct bytes_view){message, sizeof message});
+}
+
 /* The first streams get their delays from a nearly empty node, and keep them. */
 TEST(streams_return_at_120_per_second)
 {
 	for (size_t i = 0; i < CLIENTS; i++)
-		assert_int_equal(take_delay_ms(i), 400 + i / 12 * 100);
+		assert_int_equal(take_delay_ms(i), 3900 + i / 12 * 100);
 	close_stream(500);
 	clients[500].listener = change_listener_open(&clients[500].response, NULL);
-	assert_int_equal(take_delay_ms(500), 4500);
+	assert_int_equal(take_delay_ms(500), 8000);
+}
+
+TEST(few_streams_start_to_return_at_once)
+{
+	for (size_t i = 150; i < CLIENTS; i++)
+		close_stream(i);
+	assert_int_equal(take_delay_ms(0), 400);
+	assert_int_equal(take_delay_ms(149), 1600);
+}
+
+TEST(late_start_is_taken_back_from_the_first_stream)
+{
+	assert_int_equal(take_delay_ms(0), 3900);
+	report_busy(0);
+	assert_int_equal(clients[0].delay_ms, 400);
+}
+
+TEST(lists_wait_while_many_streams_return)
+{
+	apply("b", "b");
+	for (size_t i = 0; i < 120; i++) {
+		close_stream(i);
+		clients[i].listener = change_listener_open(&clients[i].response, NULL);
+		if (i % 6 == 5)
+			assert_int_equal(tick(1), 1);
+	}
+	(void)tick(10);
+	assert_int_equal(tick(1), PER_TICK);
 }
 
 TEST(delay_shrinks_when_other_streams_have_gone)
@@ -288,13 +324,6 @@ TEST(delay_shrinks_when_other_streams_have_gone)
 		close_stream(i);
 	pass_seconds(15);
 	assert_int_equal(clients[CLIENTS - 1].delay_ms, 400);
-}
-
-static void report_busy(size_t client)
-{
-	const uint8_t message[9] = {BUSY_SESSIONS, [7] = (uint8_t)(client >> 8), (uint8_t)client};
-
-	reconnections_on_peer_message(&gateway, 1, (struct bytes_view){message, sizeof message});
 }
 
 TEST(long_delay_returns_only_after_the_last_call)
@@ -306,14 +335,14 @@ TEST(long_delay_returns_only_after_the_last_call)
 	assert_int_equal(clients[600].delay_ms, 0);
 	assert_int_equal(take_delay_ms(600), 400);
 	assert_int_equal(reconnection_refusal_ms(&clients[600].request), 400);
-	assert_int_equal(take_delay_ms(601), 5400);
+	assert_int_equal(take_delay_ms(601), 8900);
 	pass_seconds(8);
-	assert_int_equal(clients[600].delay_ms, 5400);
+	assert_int_equal(clients[600].delay_ms, 8900);
 }
 
 TEST(long_delay_that_crossed_a_report_is_taken_back)
 {
-	assert_int_equal(take_delay_ms(600), 5400);
+	assert_int_equal(take_delay_ms(600), 8900);
 	report_busy(600);
 	assert_int_equal(clients[600].delay_ms, 400);
 }
@@ -344,7 +373,7 @@ TEST(delay_is_at_most_30_seconds)
 		const int delay_ms = idle_stream_take_delay_ms(&listener->idle);
 
 		assert_in_range(delay_ms, 400, 30000);
-		assert_in_range(++per_second[delay_ms / 1000], 1, 340);
+		assert_in_range(++per_second[delay_ms / 1000], 1, 390);
 	}
 	assert_delays_span(400, 30000);
 	is_serving = false;
