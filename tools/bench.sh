@@ -19,6 +19,9 @@ tools/build.sh release
 if [ "$benchmark" = deployment ]; then
 	# Use OpenSSL's defaults. Where a host prefers P-384, a handshake costs six times as much.
 	export OPENSSL_CONF=/dev/null
+	# One process plays 10,000 clients. When thousands of their connections close, glibc's
+	# allocator takes a third of its time, and that delay would count as the latency of calls.
+	export LD_PRELOAD=libjemalloc.so.2
 	exec python3 -B bench/measure_deployment.py --build "$build/release" --out "$build/bench" "$@"
 fi
 ninja -C "$build/release" --quiet bench/erlmcp-bench
