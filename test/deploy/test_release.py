@@ -11,6 +11,7 @@ import pytest
 import image
 import image_archive
 import image_nodejs
+from host import previous_release
 from lab import TOP
 
 BUILD = os.environ["LAB_BUILD"]
@@ -41,6 +42,15 @@ def test_shared():
     linked = {name_of(path) for program in OURS for path in image.libraries(program)} - SANITIZERS
     assert {"libuv", "libpcre2-8"} <= linked and "libraft" not in linked, linked
     assert linked <= listed(), linked - listed()
+
+
+def test_no_new_library():
+    """the new validate runs beside the previous release, which has installed only its own libraries"""
+    needed, present = (
+        {name_of(path) for path in image.libraries(program)}
+        for program in (OURS[0], previous_release())
+    )
+    assert needed - SANITIZERS - present == set()
 
 
 def test_no_hold_points():

@@ -12,7 +12,7 @@ from lab import build_directory
 DIRECTORY = pathlib.Path(build_directory()).parent / "fresh"
 # What a host can install. It starts with none of these, except for a few libraries.
 HOST_REPOSITORY = (
-    "libcjose0 libcurl4 libisal2 libjansson4 libuv1",  # erlmcp's package depends on them
+    "libcjose0 libcurl4 libjansson4 libuv1",  # erlmcp's package depends on them
     "libhttp-parser2.9 libyaml-0-2",  # the previous release also needs these
     "ca-certificates haproxy libatomic1 nodejs npm openssl python3-apt xz-utils",  # for the playbook
     "certbot curl keepalived pebble",  # for tests

@@ -1,5 +1,6 @@
 #include "replication/consensus/commit_checkpoint_format.h"
 
+#include "replication/consensus/crc.h"
 #include "replication/consensus/limits.h"
 
 #define CHECKPOINT_MAGIC UINT64_C(0x314b52414d524c45) /* "ELRMARK1" */

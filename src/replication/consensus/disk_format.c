@@ -2,8 +2,7 @@
 
 #include <string.h>
 
-#include <isa-l/crc.h>
-
+#include "replication/consensus/crc.h"
 #include "replication/consensus/entry_index.h"
 #include "replication/consensus/limits.h"
 
@@ -16,20 +15,6 @@ enum {
 	META_HEADER_BYTES = 32,               /* format, checksum, configuration index and length */
 	META_CONFIGURATION_MAX = 1024 * 1024, /* libraft's limit */
 };
-
-/* The linker substitutes this for libraft's function, which handles one byte at a time. */
-unsigned continue_crc(const void *bytes, size_t len, unsigned initial) __asm__("__wrap_byteCrc32");
-
-/* ISA-L inverts the initial value and the result, and libraft does not. */
-unsigned continue_crc(const void *bytes, size_t len, unsigned initial)
-{
-	return ~crc32_ieee(~initial, bytes, len);
-}
-
-uint32_t crc_compute(const uint8_t *bytes, size_t len)
-{
-	return continue_crc(bytes, len, 0);
-}
 
 static uint32_t disk_get_u32(const uint8_t *bytes)
 {

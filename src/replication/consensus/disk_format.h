@@ -23,10 +23,6 @@ enum {
 	SEGMENT_BYTES_MAX = 8 * 1024 * 1024,
 };
 
-/* Return the CRC-32 of bytes as libraft computes it: most significant bit first, from the initial
- * value 0. */
-uint32_t crc_compute(const uint8_t *bytes, size_t len);
-
 /* Read a 64-bit little-endian integer. */
 uint64_t disk_get_u64(const uint8_t *bytes);
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "lib/os/atomic_file.h"
+#include "replication/consensus/crc.h"
 
 enum {
 	SLOTS = 2,         /* libraft alternates between metadata1 and metadata2 */

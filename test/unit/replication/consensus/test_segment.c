@@ -11,6 +11,7 @@
 
 #include "disk_node.h"
 #include "lib/base/prng.h"
+#include "replication/consensus/crc.h"
 #include "replication/consensus/disk_format.h"
 #include "replication/consensus/segment.h"
 #include "testing.h"
@@ -172,7 +173,7 @@ TEST(segments_created_by_libraft_are_zero_filled)
 unsigned original_crc(const void *bytes, size_t len, unsigned initial) __asm__("__real_byteCrc32");
 unsigned linked_crc(const void *bytes, size_t len, unsigned initial) __asm__("byteCrc32");
 
-/* The vector instructions take other paths depending on length and alignment. */
+/* Every length and alignment divides the bytes differently into slices. */
 TEST(checksum_equals_that_of_libraft)
 {
 	uint8_t *bytes = malloc(BYTES);
