@@ -101,7 +101,9 @@ static void read_cookie(struct config *c, const char *path, const struct stat *i
 			config_report(
 			    c, DIAGNOSTIC_WARNING,
 			    "%s starts with a byte order mark, which is not part of the cookie "
-			    "here, but may be on other nodes; remove it on all of them",
+			    "here, but is on nodes of older releases; before you upgrade, rotate "
+			    "to "
+			    "a cookie without one, or they will reject this node",
 			    path);
 		explicit_bzero(file.base, file.len);
 	}
