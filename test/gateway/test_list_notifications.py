@@ -145,3 +145,17 @@ def test_first_stream(lab):
     apply_rules(lab, {"users": ["bob"], "upstreams": ["wiki"]})
     assert earlier.count_notifications() == 1
     assert Client(lab, "bob").count_notifications() == 0
+
+
+@pytest.mark.parametrize("offset_s", [3600, -3600])
+def test_first_stream_with_wrong_clock(tmp_path, offset_s):
+    """the leader's clock does not decide whether a revision is newer than a session"""
+    with Gateway(3, **SERVERS) as lab:
+        lab.settings.update(team.SETTINGS)
+        for node in lab.nodes:
+            node.settings.update(
+                LD_PRELOAD=lab.preloadable("libwallclock.so"), WALLCLOCK=str(tmp_path / node.name)
+            )
+        apply_rules(lab.serve(*SERVERS))
+        (tmp_path / lab.leader().name).write_text(str(offset_s))
+        test_first_stream(lab)

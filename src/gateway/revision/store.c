@@ -367,11 +367,11 @@ bool revision_on_confirmed_read(struct gateway *gw)
 	return gw->revisions->confirmed;
 }
 
-int64_t revision_replaced_ms(const struct gateway *gw)
+uint64_t revision_replaced_index(const struct gateway *gw)
 {
 	const json_t *newest = newest_entry(gw->revisions->head);
 
-	return integer_of(newest, "number") > 1 ? json_get_int(newest, "time_ms") : 0;
+	return integer_of(newest, "number") > 1 ? gw->revisions->head_revision : 0;
 }
 
 int64_t revision_loaded_us(const struct gateway *gw)

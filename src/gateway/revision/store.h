@@ -85,8 +85,9 @@ bool revision_withholds_files(const struct gateway *gw);
 /* Return when this node last put a revision in force, in monotonic microseconds, or 0. */
 int64_t revision_loaded_us(const struct gateway *gw);
 
-/* Return the Unix time in milliseconds at which a revision last replaced another, or 0. */
-int64_t revision_replaced_ms(const struct gateway *gw);
+/* Return the log index at which the current revision was committed or last rewritten, for example
+ * with a new secrets key. Returns 0 if no revision has replaced another. */
+uint64_t revision_replaced_index(const struct gateway *gw);
 
 /* Return the latest revision that this node knows. While its number is 0, and only then, the node's
  * own files may be put in force. */

@@ -210,7 +210,7 @@ static bool permissions_may_have_changed(const struct mcp_request *request)
 	    (frontend_now_us(gw->frontend) - revision_loaded_us(gw)) / 1000;
 
 	/* The revision's own time is from another clock, and precedes its loading here. */
-	if (revision_replaced_ms(gw) != 0 && loaded_ago_ms < JOURNAL_RETENTION_MS)
+	if (revision_replaced_index(gw) != 0 && loaded_ago_ms < JOURNAL_RETENTION_MS)
 		return true;
 	if (identity->login_id == NULL)
 		return false;

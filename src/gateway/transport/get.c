@@ -87,7 +87,7 @@ static bool may_have_missed_change(const struct change_listener *listener,
 	if (request->legacy_sse) /* this request has created the session */
 		return false;
 	return !mcp_supports_priming(request->session.version) ||
-	       revision_replaced_ms(request->gateway) > stored.created_ms;
+	       revision_replaced_index(request->gateway) >= stored.epoch_index;
 }
 
 /* A session has one such stream on a node. The client has disconnected from the previous one, or no
