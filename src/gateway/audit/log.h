@@ -31,6 +31,7 @@ struct write_ahead {
 	struct queue retries; /* those whose store command is sent again on the next tick */
 	struct queue syncing; /* those whose line is not durable yet, in log order */
 	uint64_t last_number;
+	int64_t begun_us;          /* when the latest entry of this process was created */
 	struct state_write create; /* of the session that holds the records */
 	bool creating;
 	int64_t refused_us; /* when the store last refused a record, or 0 */

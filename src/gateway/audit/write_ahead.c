@@ -54,6 +54,7 @@ struct audit_entry {
 	write_ahead_cb done; /* while STORING; NULL if the call no longer waits */
 	void *arg;
 	bool recovered;                  /* the key belongs to another process */
+	bool is_isolated;                /* no call began within DELETION_DELAY_US before it */
 	uint64_t positions[AUDIT_FILES]; /* while SYNCING: its line ends at or before these */
 	int64_t logged_us;               /* while SYNCING: since when */
 	char key[KEY_SIZE];
@@ -225,9 +226,12 @@ static void put_value(struct audit_log *log, struct call_record record, struct b
 struct audit_entry *write_ahead_begin(struct audit_log *log, const struct call_record *record,
                                       write_ahead_cb done, void *arg)
 {
+	const int64_t now_us = frontend_now_us(log->gateway->frontend);
 	const uint64_t number = ++log->write_ahead.last_number;
 	struct audit_entry *e = entry_new(log);
 
+	e->is_isolated = now_us - log->write_ahead.begun_us >= DELETION_DELAY_US;
+	log->write_ahead.begun_us = now_us;
 	(void)snprintf(e->key, sizeof e->key, "%x/%016" PRIx64 "/%016" PRIx64,
 	               (unsigned)(number % SHARDS), frontend_process_id(log->gateway->frontend),
 	               number);
@@ -430,6 +434,8 @@ static void retry(struct audit_entry *e)
 	}
 }
 
+/* An isolated call is unlikely to be followed by a record in time. Its deletion is sent at once
+ * instead, while the leader still holds the call's `delivered` event, so the two share a commit. */
 static bool is_deletion_due(const struct audit_log *log)
 {
 	const struct frontend *f = log->gateway->frontend;
@@ -438,8 +444,9 @@ static bool is_deletion_due(const struct audit_log *log)
 
 	if (oldest == NULL)
 		return false;
-	return frontend_is_draining(f) || log->write_ahead.recovering > 0 ||
-	       frontend_now_us(f) - oldest->logged_us >= DELETION_DELAY_US;
+	if (oldest->is_isolated || frontend_is_draining(f) || log->write_ahead.recovering > 0)
+		return true;
+	return frontend_now_us(f) - oldest->logged_us >= DELETION_DELAY_US;
 }
 
 void write_ahead_tick(struct audit_log *log)
