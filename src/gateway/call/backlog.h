@@ -12,11 +12,18 @@
 struct forwarded_message;
 struct gateway;
 
+/* The size of the waiting messages that share a limit. */
+struct backlog_usage {
+	size_t bytes;
+	size_t group_bytes[PRINCIPAL_GROUPS]; /* by principal_group() */
+};
+
 /* Forwarded messages that the peer link had no room for. */
 struct backlog {
 	struct queue messages; /* oldest first */
-	size_t bytes;
-	size_t group_bytes[PRINCIPAL_GROUPS]; /* by principal_group() */
+	struct backlog_usage notifications;
+	struct backlog_usage others;
+	bool has_reported_loss; /* of a notification, since there last were none waiting */
 };
 
 /* Pass waiting messages to the peer link, as far as it has room. */
@@ -24,7 +31,7 @@ void backlog_flush(struct gateway *gw);
 
 /* Send f to a node process, in order with earlier messages to it. The message is copied if the peer
  * link has no room. Returns false if it was dropped because too much is waiting; that never happens
- * to a message without a payload. */
+ * to a message without a payload. The loss of notifications is logged. */
 bool backlog_send(struct gateway *gw, uint64_t process, const struct forwarded_message *f);
 
 /* Like backlog_send(), but the message counts toward the share of a principal_group(). */

@@ -119,7 +119,7 @@ bool gateway_call_is_congested(const struct gateway_call *call)
 {
 	if (call->replication == CALL_JOURNALING)
 		return call->notifications.len >= NOTIFICATION_BUFFER_PAUSE;
-	return !queue_empty(&call->relays) && call->gateway->calls->backlog.bytes > 0;
+	return !queue_empty(&call->relays) && !queue_empty(&call->gateway->calls->backlog.messages);
 }
 
 static void clear_buffer(struct gateway_call *call)

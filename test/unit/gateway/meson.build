@@ -3,6 +3,7 @@ gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wa
   'quorum_errors': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_cancel_request,--wrap=frontend_read_session',
     '-Wl,--wrap=placement_find,--wrap=response_send_error,--wrap=frontend_is_rejecting',
     '-Wl,--wrap=frontend_message_delay_us'],
+  'backlog': ['-Wl,--wrap=frontend_peer_send,--wrap=frontend_log'],
   'selection_cache': ['-Wl,--wrap=access_rules_select'],
   'listener': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_random,--wrap=frontend_is_busy,--wrap=frontend_log',
     '-Wl,--wrap=response_start_sse,--wrap=response_send_event,--wrap=catalog_changes_tick',
@@ -25,7 +26,7 @@ foreach name, directory : {'access_rules': 'access', 'change_queue': 'catalog', 
   'eviction': 'call',
   'forwarded': 'call', 'journal': 'call', 'quorum_errors': 'call', 'quota': 'limits', 'retention': 'core', 'session': 'core',
   'auth_check': 'auth', 'authzen': 'call', 'journal_faults': 'call', 'sealed_messages': 'core', 'tool_check': 'access',
-  'policy_hook': 'call', 'selection_cache': 'access', 'home_choice': 'placement', 'listener': 'transport'}
+  'policy_hook': 'call', 'backlog': 'call', 'selection_cache': 'access', 'home_choice': 'placement', 'listener': 'transport'}
   exe = executable('test_' + name, directory / 'test_' + name + '.c',
     dependencies: [gateway_dep, cmocka_dep], include_directories: [src_inc, test_inc],
     link_args: gateway_test_args.get(name, []))
