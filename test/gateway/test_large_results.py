@@ -27,7 +27,8 @@ def start_cluster():
 
 @pytest.mark.parametrize("tool", ["a_read", "a_write"])
 @pytest.mark.parametrize("has_session", [True, False])
-def test_burst_of_logs(lab, tool, has_session):
+@pytest.mark.parametrize("count", [3, LOGS])
+def test_burst_of_logs(lab, tool, has_session, count):
     """every log message precedes the result, in order, at the owner and at the other nodes"""
     client = team.User(lab.nodes[0], "alice")
     meta = {"io.modelcontextprotocol/logLevel": "error"}
@@ -36,11 +37,11 @@ def test_burst_of_logs(lab, tool, has_session):
         meta = {}
     for node in lab.nodes:
         response = client.at(node).post(
-            "tools/call", name=tool, arguments={"logs": LOGS}, _meta=meta
+            "tools/call", name=tool, arguments={"logs": count}, _meta=meta
         )
         *logs, last = sse.messages(response)
         assert "result" in last
-        assert [int(log["params"]["data"]) for log in logs] == list(range(LOGS))
+        assert [int(log["params"]["data"]) for log in logs] == list(range(count))
 
 
 def test_links_and_pages_in_any_order(lab):

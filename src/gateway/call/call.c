@@ -211,7 +211,7 @@ struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_sessi
 	queue_init(&call->lookup.link);
 	buf_init(&call->response, SIZE_MAX);
 	buf_init(&call->audit.begin_record, SIZE_MAX);
-	buf_init(&call->notifications, NOTIFICATION_BUFFER_MAX);
+	buf_init(&call->notifications, SIZE_MAX);
 	return call;
 }
 

@@ -10,8 +10,7 @@
  *   failover:           FOLLOWING -> CLAIMING -> ROUTING -> ...
  *
  * enum call_replication is whether it has a journal. The owner creates the journal: before dispatch
- * if the call is mutating or a task, and otherwise once it is slow or has a message for its
- * client. */
+ * if the call is mutating or a task, and otherwise once it is slow or needs its client's input. */
 #ifndef GATEWAY_CALL_CALL_H
 #define GATEWAY_CALL_CALL_H
 
@@ -176,7 +175,7 @@ struct gateway_call {
 	struct buf response;       /* serialized JSON-RPC response, while COMPLETING */
 	bool unsealed;             /* this node started it while the cluster had no key */
 	bool provider_response;    /* the provider, not the gateway, produced the response */
-	struct buf notifications;  /* buffered until they can be sent */
+	struct buf notifications;  /* held until they can be sent (notify.h) */
 	double progress;           /* last progress value reported; negative if none */
 	call_input_cb on_input;    /* set while the provider waits for input */
 	json_t *input_requests;    /* outstanding, by name; owned */

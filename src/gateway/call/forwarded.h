@@ -13,7 +13,8 @@
  *
  *   FORWARD_SLOW      the call is slow, and its journal is delayed as requested
  *   FORWARD_STARTED   the call has a journal
- *   FORWARD_NOTIFY    the payload is a batch of progress and log notifications
+ *   FORWARD_NOTIFY    the payload is a batch of progress and log notifications; it does not imply
+ *                     that the call has a journal
  *   FORWARD_RESPONSE  the payload is the final JSON-RPC response
  *   FORWARD_GONE      the sender will not respond; consult the journal or route again
  *   FORWARD_CANCELED  the client canceled the call through another node

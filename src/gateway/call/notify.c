@@ -62,11 +62,8 @@ static void notify_subscribers(struct gateway_call *call, double progress, struc
 	}
 }
 
-/* Add a notification to a batch, or drop it if the batch is full. */
 static void add_to_batch(struct buf *batch, double progress, struct bytes_view text)
 {
-	if (text.len + sizeof progress + sizeof(uint32_t) > batch->max - batch->len)
-		return;
 	buf_bytes(batch, &progress, sizeof progress);
 	buf_u32(batch, (uint32_t)text.len);
 	buf_bytes(batch, text.at, text.len);
@@ -85,25 +82,7 @@ static bool next_notification(struct cursor *c, double *ret_progress, struct byt
 	return true;
 }
 
-/* A client that can resume streams needs an event ID with each notification, and therefore a
- * journal. Returns true if the notification waits for one. */
-static bool emit_notification(struct gateway_call *call, double progress, struct bytes_view text)
-{
-	AUTO_BUF batch = buf_with_limit(SIZE_MAX);
-
-	if (!gateway_call_has_listeners(call))
-		return false;
-	if (call->replication != CALL_JOURNALED && call->client.can_resume) {
-		add_to_batch(&call->notifications, progress, text);
-		return true;
-	}
-	add_to_batch(&batch, progress, text);
-	if (buf_status(&batch) == ST_OK)
-		gateway_call_send_notifications(call, buf_view(&batch));
-	return false;
-}
-
-void gateway_call_send_notifications(struct gateway_call *call, struct bytes_view batch)
+static void send_batch(struct gateway_call *call, struct bytes_view batch)
 {
 	struct cursor c = cursor_of(batch.at, batch.len);
 	struct bytes_view text;
@@ -115,34 +94,69 @@ void gateway_call_send_notifications(struct gateway_call *call, struct bytes_vie
 		relay_send(call, FORWARD_NOTIFY, 0, batch);
 }
 
-bool gateway_call_is_congested(const struct gateway_call *call)
+void gateway_call_send_held_notifications(struct gateway_call *call)
 {
-	if (call->replication == CALL_JOURNALING)
-		return call->notifications.len >= NOTIFICATION_BUFFER_PAUSE;
-	return !queue_empty(&call->relays) && !queue_empty(&call->gateway->calls->backlog.messages);
+	send_batch(call, buf_view(&call->notifications));
+	buf_close(&call->notifications);
+	buf_init(&call->notifications, SIZE_MAX);
 }
 
-static void clear_buffer(struct gateway_call *call)
+static bool must_hold(const struct gateway_call *call)
 {
-	buf_close(&call->notifications);
-	buf_init(&call->notifications, NOTIFICATION_BUFFER_MAX);
+	return call->replication != CALL_JOURNALED && call->client.can_resume;
+}
+
+static bool holds_enough(const struct gateway_call *call)
+{
+	return call->notifications.len >= NOTIFICATION_BUFFER_PAUSE;
+}
+
+/* Returns true if the call needs its journal now. */
+static bool emit_notification(struct gateway_call *call, double progress, struct bytes_view text)
+{
+	const bool may_be_fast = !call->is_slow && !queue_empty(&call->timer.link);
+
+	if (!gateway_call_has_listeners(call))
+		return false;
+	if (call->notifications.len + text.len > NOTIFICATION_BUFFER_MAX)
+		gateway_call_send_held_notifications(call);
+	add_to_batch(&call->notifications, progress, text);
+	if (must_hold(call))
+		return !may_be_fast || holds_enough(call);
+	gateway_call_send_held_notifications(call);
+	return false;
+}
+
+/* An owner that sends this much without a journal could not get one. */
+void gateway_call_receive_notifications(struct gateway_call *call, struct bytes_view batch)
+{
+	if (must_hold(call) && call->notifications.len + batch.len < NOTIFICATION_BUFFER_PAUSE) {
+		buf_bytes(&call->notifications, batch.at, batch.len);
+		return;
+	}
+	gateway_call_send_held_notifications(call);
+	send_batch(call, batch);
+}
+
+bool gateway_call_is_congested(const struct gateway_call *call)
+{
+	if (call->replication == CALL_JOURNALING && holds_enough(call))
+		return true;
+	return !queue_empty(&call->relays) && !queue_empty(&call->gateway->calls->backlog.messages);
 }
 
 void gateway_call_flush_notifications(struct gateway_call *call)
 {
 	const bool at_provider = call->state == CALL_RUNNING && call->policy_query == NULL;
-	const bool was_full = call->notifications.len >= NOTIFICATION_BUFFER_PAUSE;
 
-	if (was_full && at_provider) {
+	if (holds_enough(call) && at_provider) {
 		struct provider *provider = call->invocation.entry->provider;
 
 		if (provider->resume != NULL)
 			provider->resume(provider, &call->invocation);
 	}
-	if (call->replication == CALL_JOURNALED)
-		gateway_call_send_notifications(call, buf_view(&call->notifications));
-	if (call->replication == CALL_JOURNALED || was_full)
-		clear_buffer(call);
+	if (call->replication == CALL_JOURNALED || holds_enough(call))
+		gateway_call_send_held_notifications(call);
 }
 
 /* Return the request's progress token, or NULL if it did not request progress. Any later request of

@@ -8,6 +8,7 @@
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_write.h"
 #include "gateway/call/listeners.h"
+#include "gateway/call/notify.h"
 #include "gateway/call/record.h"
 #include "gateway/call/relay.h"
 #include "gateway/call/subscriber.h"
@@ -38,6 +39,7 @@ void gateway_call_respond(struct gateway_call *call, uint64_t event, struct byte
 	if (must_record_delivery(call, event, text.len))
 		gateway_call_append(
 		    call, &(struct journal_event){.type = JOURNAL_DELIVERED, .outcome = event});
+	gateway_call_send_held_notifications(call);
 	relay_send(call, FORWARD_RESPONSE, event, text);
 	while ((s = gateway_call_take_subscriber(&call->subscribers)) != NULL)
 		s->ops->respond(s, call->id, &outcome, text);

@@ -249,11 +249,7 @@ static void on_owner_message(struct gateway_call *call, const struct forwarded_m
 		on_started(call);
 		break;
 	case FORWARD_NOTIFY:
-		/* FORWARD_STARTED may have been lost. Unless the client is primed, a notification
-		 * does not imply it: the owner may have sent it without a journal. */
-		if (call->client.is_primed)
-			on_started(call);
-		gateway_call_send_notifications(call, f->payload);
+		gateway_call_receive_notifications(call, f->payload);
 		break;
 	case FORWARD_RESPONSE:
 		call->forward.relay = 0;

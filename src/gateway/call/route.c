@@ -349,6 +349,7 @@ void forward_retry(struct gateway_call *call, enum forward_failure failure)
 		return;
 	}
 	forward_detach(call);
+	buf_reset(&call->notifications); /* the next attempt has its own */
 	frontend_cancel_request(call->gateway->frontend, &call->follow);
 	if (!gateway_call_needs_journal(call)) {
 		if (call->forward.lost_owners >= JOURNAL_ATTEMPTS_MAX) {

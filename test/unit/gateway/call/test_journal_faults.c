@@ -15,6 +15,7 @@
 #include "gateway/call/journal_write.h"
 #include "gateway/call/listeners.h"
 #include "gateway/call/outcome.h"
+#include "gateway/call/peer.h"
 #include "gateway/call/route.h"
 #include "gateway/core/append.h"
 #include "gateway/core/sealing.h"
@@ -66,6 +67,7 @@ static struct fixture {
 
 	/* The client */
 	struct subscriber client;
+	unsigned notifications;
 	char received[4096]; /* its response, or the reason why it was aborted */
 	int abort_reason;
 	char checked_target[CALL_RECORD_TEXT_MAX]; /* what the access rules were asked about */
@@ -317,6 +319,8 @@ static void on_journaled(UNUSED struct subscriber *s)
 static void on_message(UNUSED struct subscriber *s, UNUSED struct bytes_view message,
                        UNUSED bool is_progress)
 {
+	assert_string_equal(fixture.received, "");
+	fixture.notifications++;
 }
 
 static void on_response(UNUSED struct subscriber *s, UNUSED const json_t *id,
@@ -349,9 +353,10 @@ enum call_option {
 	TASK = 4,        /* the client waits for the result of a task */
 	SESSIONLESS = 8, /* its journal needs a session of its own */
 	RESENT = 16,     /* a proxy has marked it as a resend */
+	READ_ONLY = 32,  /* it runs at once, and gets a journal only if it is slow */
 };
 
-/* Start a mutating call, which then waits for its first write. The result is not referenced. */
+/* Start a call. If it is mutating, it waits for its first write. The result is not referenced. */
 static struct gateway_call *start_call(unsigned options)
 {
 	const struct mcp_session none = {.version = MCP_2026_07_28};
@@ -370,6 +375,7 @@ static struct gateway_call *start_call(unsigned options)
 	gateway_call_set_entry(call, &fixture.tool);
 	gateway_call_set_stream(call, STREAM);
 	call->undispatched = true;
+	call->retryable = call->late_journal = (options & READ_ONLY) != 0;
 	call->begin.after = (options & FORWARDED) != 0;
 	call->is_task = fixture.client.awaits_result = (options & TASK) != 0;
 	gateway_call_route(call);
@@ -870,4 +876,112 @@ TEST(input_of_a_removed_key_ends_the_call)
 	assert_null(fixture.running);
 	assert_false(fixture.lacks_input);
 	assert_received("cannot decrypt the client's input");
+}
+
+/* --- Notifications --------------------------------------------------------------------------- */
+
+/* Emit count log messages of at least len bytes. */
+static void emit_logs(unsigned count, int len)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	buf_printf(&text, "%*s", len, "");
+	while (count-- > 0) {
+		fixture.running->ops->log(fixture.running, json_pack("{s:s, s:s}", "level", "error",
+		                                                     "data", buf_text(&text)));
+	}
+}
+
+/* Let JOURNAL_DELAY_MS pass for a call. */
+static void expire_timer(struct gateway_call *call)
+{
+	timer_queue_cancel(&call->timer);
+	call->timer.on_expire(&call->timer);
+}
+
+TEST(fast_call_with_notifications_needs_no_journal)
+{
+	(void)run_call(READ_ONLY);
+	emit_logs(50, 1);
+	assert_int_equal(fixture.n_appends, 0);
+	assert_int_equal(fixture.notifications, 0);
+	complete_call(0);
+	assert_int_equal(fixture.notifications, 50);
+	assert_received("secret");
+}
+
+TEST(notification_of_a_slow_call_waits_only_for_its_journal)
+{
+	for (int is_early = 0; is_early <= 1; is_early++) {
+		struct gateway_call *call = run_call(READ_ONLY);
+
+		emit_logs(is_early ? 1 : 0, 1);
+		expire_timer(call);
+		emit_logs(is_early ? 0 : 1, 1);
+		assert_int_equal(pending_event().type, JOURNAL_BEGIN);
+		assert_int_equal(fixture.notifications, 0);
+		settle();
+		assert_int_equal(fixture.notifications, 1);
+		reset();
+	}
+}
+
+TEST(notifications_arrive_although_the_journal_is_rejected)
+{
+	static const int lengths[] = {1, NOTIFICATION_BUFFER_PAUSE};
+
+	for (size_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
+		expire_timer(run_call(READ_ONLY));
+		emit_logs(2, lengths[i]);
+		finish_append(ST_OK, RESULT_STORE_LIMIT);
+		complete_call(0);
+		assert_int_equal(fixture.notifications, 2);
+		assert_received("secret");
+		reset();
+	}
+}
+
+TEST(notifications_of_a_provider_that_does_not_pause_all_arrive)
+{
+	enum { COUNT = NOTIFICATION_BUFFER_MAX / NOTIFICATION_BUFFER_PAUSE + 2 };
+
+	(void)run_call(READ_ONLY);
+	emit_logs(COUNT, NOTIFICATION_BUFFER_PAUSE);
+	assert_true(call_is_congested(fixture.running));
+	settle();
+	assert_int_equal(fixture.notifications, COUNT);
+}
+
+/* Until then, the client must be left free to repeat the call elsewhere. */
+TEST(entry_node_holds_notifications_until_the_journal_or_the_response)
+{
+	static const enum peer_message_type types[] = {FORWARD_STARTED, FORWARD_RESPONSE};
+
+	for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+		struct gateway_call *call = gateway_call_new(&fixture.gateway, &session);
+		struct forwarded_message message = {
+		    .type = FORWARD_NOTIFY, .relay = 1, .stream = STREAM};
+		AUTO_BUF batch = buf_with_limit(SIZE_MAX);
+
+		gateway_call_subscribe(call, &fixture.client);
+		gateway_call_set_stream(call, STREAM);
+		call->retryable = true;
+		call->state = CALL_FORWARDED;
+		call->forward = (struct call_forward){.target = OTHER, .relay = 1};
+		buf_bytes(&batch, &(double){-1}, sizeof(double));
+		buf_u32(&batch, 2);
+		buf_bytes(&batch, "{}", 2);
+		memcpy(message.session, session.id.bytes, sizeof message.session);
+		message.payload = buf_view(&batch);
+		peer_on_message(&fixture.gateway, OTHER, &message);
+		assert_int_equal(fixture.notifications, 0);
+		message.type = types[i];
+		message.payload = text_view(RESPONSE);
+		peer_on_message(&fixture.gateway, OTHER, &message);
+		assert_int_equal(fixture.notifications, 1);
+		call = gateway_call_next_at(&fixture.gateway, &session.id, STREAM, NULL);
+		if (call != NULL)
+			call->forward.relay = 0; /* there is no link to detach on */
+		reset();
+	}
 }
