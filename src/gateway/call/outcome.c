@@ -24,9 +24,9 @@ static bool must_record_delivery(const struct gateway_call *call, uint64_t event
 	/* The result of a task can be fetched many times. */
 	if (call->is_task && call->cursor.after > event)
 		return false;
-	/* A read-only call needs the record only so that its journal is evicted first, or its
-	 * stored result can be cut. */
-	if (call->retryable && call->client.sessionless)
+	/* Without a session, no request is matched by its content and no journal is evicted. The
+	 * record then only allows the stored result to be cut. */
+	if (call->client.sessionless)
 		return !call->journal.completed && len >= EXPENDABLE_BYTES_MIN - EVENT_STUB_BYTES;
 	return true;
 }

@@ -632,6 +632,21 @@ TEST(journal_that_cannot_record_its_delivery_is_deleted)
 	assert_true(fixture.journal_deleted);
 }
 
+TEST(sessionless_call_records_only_the_delivery_of_a_result_that_can_be_cut)
+{
+	for (int is_large = 0; is_large <= 1; is_large++) {
+		(void)start_call(SESSIONLESS);
+		fixture.session_creation->done(fixture.session_creation, ST_OK,
+		                               &(struct store_reply){.result = RESULT_OK});
+		settle();
+		complete_call(is_large ? EXPENDABLE_BYTES_MIN : 0);
+		settle();
+		assert_received("secret");
+		assert_int_equal(fixture.last_event, is_large ? 3 : 2);
+		reset();
+	}
+}
+
 TEST(provider_does_not_wait_for_a_question_that_was_not_stored)
 {
 	(void)run_call(0);
