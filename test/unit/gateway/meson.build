@@ -1,4 +1,5 @@
 gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wall_ms,--wrap=frontend_random',
+  '-Wl,--wrap=frontend_begin_writes,--wrap=frontend_end_writes',
   '-Wl,--wrap=frontend_read_events,--wrap=frontend_cancel_request,--wrap=append_begin,--wrap=backlog_send'],
   'quorum_errors': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_cancel_request,--wrap=frontend_read_session',
     '-Wl,--wrap=placement_find,--wrap=response_send_error,--wrap=frontend_is_rejecting',
@@ -21,6 +22,7 @@ gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wa
     '-Wl,--wrap=frontend_state_version,--wrap=frontend_read_events,--wrap=frontend_cancel_request',
     '-Wl,--wrap=audit_log_has_file,--wrap=gateway_record_call,--wrap=gateway_call_duration_max_ms,--wrap=forward_attach',
     '-Wl,--wrap=journal_report_no_room,--wrap=journal_make_room,--wrap=journal_delete,--wrap=gateway_call_notify_status',
+    '-Wl,--wrap=frontend_begin_writes,--wrap=frontend_end_writes',
     '-Wl,--wrap=gateway_create_internal_session,--wrap=append_begin,--wrap=append_retry']}
 foreach name, directory : {'access_rules': 'access', 'change_queue': 'catalog', 'revision_files': 'revision', 'write_ahead': 'audit',
   'eviction': 'call',

@@ -41,6 +41,8 @@ uint64_t __wrap_frontend_random(const struct frontend *f);
 void __wrap_frontend_read_events(struct frontend *f, struct replica_request *req,
                                  const struct stream_cursor *cursor);
 void __wrap_frontend_cancel_request(struct frontend *f, struct replica_request *req);
+void __wrap_frontend_begin_writes(struct frontend *f);
+void __wrap_frontend_end_writes(struct frontend *f);
 void __wrap_append_begin(struct append *a);
 bool __wrap_backlog_send(struct gateway *gw, uint64_t process, const struct forwarded_message *f);
 
@@ -54,6 +56,16 @@ int64_t __wrap_frontend_wall_ms(const struct frontend *f)
 {
 	(void)f;
 	return 1;
+}
+
+void __wrap_frontend_begin_writes(struct frontend *f)
+{
+	(void)f;
+}
+
+void __wrap_frontend_end_writes(struct frontend *f)
+{
+	(void)f;
 }
 
 uint64_t __wrap_frontend_random(const struct frontend *f)

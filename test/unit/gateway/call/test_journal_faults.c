@@ -154,6 +154,14 @@ WRAP(void, gateway_create_internal_session,
 	fixture.session_creation = write;
 }
 
+WRAP(void, frontend_begin_writes, (UNUSED struct frontend * f))
+{
+}
+
+WRAP(void, frontend_end_writes, (UNUSED struct frontend * f))
+{
+}
+
 WRAP(void, frontend_read_events,
      (UNUSED struct frontend * f, struct replica_request *req, const struct stream_cursor *cursor))
 {
@@ -224,6 +232,15 @@ static void finish_append(enum status st, enum store_result result)
 		store_encoded(buf_view(&append->event));
 	append->done(append, st,
 	             &(struct store_reply){.result = result, .detail = fixture.last_event});
+}
+
+static void finish_creation(enum status st, enum store_result result)
+{
+	struct state_write *creation = fixture.session_creation;
+
+	assert_non_null(creation);
+	fixture.session_creation = NULL;
+	creation->done(creation, st, &(struct store_reply){.result = result});
 }
 
 static void reply_to_read(enum ipc_outcome outcome)
@@ -553,9 +570,34 @@ TEST(sessionless_call_does_not_run_without_a_session_for_its_journal)
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		(void)start_call(SESSIONLESS);
-		fixture.session_creation->done(fixture.session_creation, cases[i].st,
-		                               &(struct store_reply){.result = cases[i].result});
+		finish_creation(cases[i].st, cases[i].result);
+		finish_append(ST_OK, RESULT_NOT_FOUND);
+		finish_creation(cases[i].st, cases[i].result);
 		assert_never_runs("did not run");
+		reset();
+	}
+}
+
+TEST(begin_event_shares_the_commit_of_its_session)
+{
+	(void)start_call(SESSIONLESS);
+	assert_int_equal(pending_event().type, JOURNAL_BEGIN);
+	finish_creation(ST_OK, RESULT_OK);
+	settle();
+	assert_int_equal(fixture.runs, 1);
+}
+
+TEST(begin_event_that_overtakes_its_session_is_repeated_once)
+{
+	for (int is_lost = 0; is_lost <= 1; is_lost++) {
+		(void)start_call(SESSIONLESS);
+		finish_creation(ST_UNKNOWN, RESULT_OK);
+		finish_append(ST_OK, RESULT_NOT_FOUND);
+		finish_creation(ST_OK, RESULT_EXISTS);
+		finish_append(ST_OK, is_lost ? RESULT_NOT_FOUND : RESULT_OK);
+		settle();
+		assert_null(fixture.session_creation);
+		assert_int_equal(fixture.runs, is_lost ? 0 : 1);
 		reset();
 	}
 }
@@ -636,8 +678,7 @@ TEST(sessionless_call_records_only_the_delivery_of_a_result_that_can_be_cut)
 {
 	for (int is_large = 0; is_large <= 1; is_large++) {
 		(void)start_call(SESSIONLESS);
-		fixture.session_creation->done(fixture.session_creation, ST_OK,
-		                               &(struct store_reply){.result = RESULT_OK});
+		finish_creation(ST_OK, RESULT_OK);
 		settle();
 		complete_call(is_large ? EXPENDABLE_BYTES_MIN : 0);
 		settle();
