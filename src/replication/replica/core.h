@@ -213,8 +213,9 @@ uint64_t core_process_id(const struct core *c);
  * member's core_process_id(); an unknown ID yields RUN_DEAD. A process that only the leader can
  * reach is alive, because messages to it are relayed. See cluster_run_liveness() for grace_us.
  *
- * That period lasts until at least a few seconds after this node has started, or has last rejected
- * requests. Meanwhile, an unknown ID is suspect too, if some member is unreachable. */
+ * That period lasts until at least a few seconds after this node has started, rejected requests or
+ * been cut off while syncing. Meanwhile, an unknown ID is suspect too, if some member is
+ * unreachable. */
 enum run_liveness core_process_liveness(const struct core *c, uint64_t process, int64_t grace_us);
 
 /* Return the channel to the HTTP threads of other nodes (replication/replica/peer_channel.h), owned

@@ -90,7 +90,7 @@ struct core {
 	uint64_t reported_vote; /* vote and term in the last CORE_EV_VOTE event */
 	uint64_t reported_vote_term;
 	bool rejecting;         /* the last core_poll_requests() rejected requests */
-	int64_t absent_us;      /* when one last did, or else when this node started */
+	int64_t absent_us;      /* when this node started, or was last rejecting or cut off */
 	uint64_t polled_leader; /* leader and term at the last request poll */
 	uint64_t polled_term;
 	int64_t next_poll_us; /* when the next periodic request poll is due */

@@ -177,6 +177,13 @@ static void probe_failing_reads(struct core *c)
 		c->probing_reads = core_read(c, on_probe_read_done, c) == ST_OK;
 }
 
+/* Such a node queues its requests instead of rejecting them. */
+static bool is_cut_off_while_syncing(const struct core *c)
+{
+	return cluster_state(c->cluster) == CLUSTER_SYNCING &&
+	       cluster_in_minority(c->cluster, &c->view);
+}
+
 void core_poll_requests(struct core *c, int64_t now_us)
 {
 	enum status reason;
@@ -187,8 +194,9 @@ void core_poll_requests(struct core *c, int64_t now_us)
 	if (rejecting && !c->rejecting)
 		watch_table_mark_changed(c->watches, NULL);
 	c->rejecting = rejecting;
-	if (rejecting) {
+	if (rejecting || is_cut_off_while_syncing(c))
 		c->absent_us = now_us;
+	if (rejecting) {
 		requests_fail_all(&c->requests, reason);
 		return;
 	}
