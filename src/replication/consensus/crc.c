@@ -37,10 +37,7 @@ static inline uint32_t crc_of_word(uint32_t word, size_t zeros)
 	       tables[zeros + 1][word >> 8 & 0xff] ^ tables[zeros][word & 0xff];
 }
 
-/* The linker substitutes this for libraft's function, which handles one byte at a time. */
-unsigned continue_crc(const void *bytes, size_t len, unsigned crc) __asm__("__wrap_byteCrc32");
-
-unsigned continue_crc(const void *bytes, size_t len, unsigned crc)
+unsigned crc_continue(const void *bytes, size_t len, unsigned crc)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	const uint8_t *at = bytes;
@@ -60,5 +57,5 @@ unsigned continue_crc(const void *bytes, size_t len, unsigned crc)
 
 uint32_t crc_compute(const uint8_t *bytes, size_t len)
 {
-	return continue_crc(bytes, len, 0);
+	return crc_continue(bytes, len, 0);
 }

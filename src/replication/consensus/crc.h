@@ -13,4 +13,8 @@
 /* Return the checksum of len bytes. Any thread may call it. */
 uint32_t crc_compute(const uint8_t *bytes, size_t len);
 
+/* Return the checksum of len bytes that follow others with the checksum crc. The linker substitutes
+ * this for libraft's function, which handles one byte at a time. */
+unsigned crc_continue(const void *bytes, size_t len, unsigned crc) __asm__("__wrap_byteCrc32");
+
 #endif
