@@ -8,7 +8,7 @@
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
-enum { TICK_US = 100000 };
+static constexpr int64_t TICK_US = 100000;
 
 static struct gateway gateway;
 static struct audit_log audit;
@@ -25,6 +25,7 @@ static unsigned deletions;
 
 #define UNUSED __attribute__((unused))
 
+/* NOLINTBEGIN(misc-use-internal-linkage): the linker needs these functions */
 WRAP(int64_t, frontend_now_us, (UNUSED const struct frontend *f))
 {
 	return now_us;
@@ -70,6 +71,8 @@ WRAP(void, state_unset,
 {
 	deletions++;
 }
+
+/* NOLINTEND(misc-use-internal-linkage) */
 
 static void on_stored(UNUSED void *arg, bool may_run)
 {

@@ -16,6 +16,7 @@ static bool link_is_full;
 static unsigned sent;
 static unsigned warnings;
 
+/* NOLINTBEGIN(misc-use-internal-linkage,readability-identifier-naming): for the linker's --wrap */
 enum status __wrap_frontend_peer_send(struct frontend *f, uint64_t process,
                                       struct bytes_view header, struct bytes_view payload);
 void __wrap_frontend_log(struct frontend *f, enum log_level level, const char *format, ...);
@@ -37,6 +38,8 @@ void __wrap_frontend_log(struct frontend *f, enum log_level level, const char *f
 	(void)format;
 	warnings += level == LOG_WARNING;
 }
+
+/* NOLINTEND(misc-use-internal-linkage,readability-identifier-naming) */
 
 static bool send_message(enum peer_message_type type, size_t len, uint8_t group)
 {

@@ -11,10 +11,8 @@
 /* With three letters, most candidates differ from the word only in the middle. */
 TEST(words_are_found_as_by_memmem)
 {
-	static const char *const words[] = {"\xff", "ab",
-	                                    "a\xff\xff"
-	                                    "a",
-	                                    "abbaab", "bbbbbbbbbbbbbbbbba"};
+	static const char *const words[] = {"\377", "ab", "a\377\377a", "abbaab",
+	                                    "bbbbbbbbbbbbbbbbba"};
 	struct prng prng = {0};
 
 	for (unsigned i = 0; i < 20000; i++) {
