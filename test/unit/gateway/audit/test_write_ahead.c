@@ -8,7 +8,7 @@
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
-static constexpr int64_t TICK_US = 100000;
+static constexpr int64_t tick_us = 100000;
 
 static struct gateway gateway;
 static struct audit_log audit;
@@ -92,7 +92,7 @@ static void run_call(void)
 /* Run a tick half an interval from now, by which time this many lines are durable. */
 static void tick(uint64_t durable)
 {
-	now_us += TICK_US / 2;
+	now_us += tick_us / 2;
 	audit.files[AUDIT_MAIN].durable = durable;
 	write_ahead_tick(&audit);
 }
@@ -102,7 +102,7 @@ static int setup(UNUSED void **state)
 	audit = (struct audit_log){.gateway = &gateway};
 	audit.files[AUDIT_MAIN].writer = (struct line_writer *)&lines;
 	write_ahead_init(&audit.write_ahead);
-	now_us = 100 * TICK_US;
+	now_us = 100 * tick_us;
 	lines = deletions = 0;
 	return 0;
 }
@@ -122,7 +122,7 @@ TEST(record_of_an_isolated_call_is_deleted_on_the_next_tick)
 		run_call();
 		tick(lines);
 		assert_int_equal(deletions, calls);
-		now_us += 10 * TICK_US;
+		now_us += 10 * tick_us;
 	}
 }
 
