@@ -97,6 +97,49 @@ def test_first_call_mirrors_arguments(server):
             assert team.User(lab.nodes[0], name).initialize().call("up_write", repo=name) == name
 
 
+class OverlapHandler(StrictHandler):
+    """Once a second call has arrived, the first one logs. The second waits for the test."""
+
+    def answer(self, message, result):
+        order = message.get("params", {}).get("arguments", {}).get("order")
+        if order == "second":
+            self.server.has_second.set()
+            self.server.may_end.wait(60)
+        if order != "first":
+            super().answer(message, result)
+            return
+        self.server.has_first.set()
+        self.server.has_second.wait(60)
+        events = [
+            {"method": "notifications/message", "params": {"level": "error", "data": "mine"}},
+            {"id": message["id"], "result": result},
+        ]
+        body = "".join(f"data: {json.dumps({'jsonrpc': '2.0', **each})}\n\n" for each in events)
+        self.respond(200, body.encode(), **{"Content-Type": "text/event-stream"})
+
+
+def test_log_stays_with_its_call(server):
+    """a log message in the response to an older call does not move to the session's newest one"""
+    server.RequestHandlerClass = OverlapHandler
+    server.has_first, server.has_second, server.may_end = (threading.Event() for _ in range(3))
+    with Gateway(up={"url": server.url}) as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+        client = team.User(lab.serve("up").nodes[0], "alice").initialize()
+
+        def logs_of(order):
+            response = client.post("tools/call", name="up_read", arguments={"order": order})
+            *logs, last = sse.messages(response)
+            assert last["result"]["content"][0]["text"] == "none"
+            return [log["params"]["data"] for log in logs]
+
+        first = pool.submit(logs_of, "first")
+        assert server.has_first.wait(60)
+        second = pool.submit(logs_of, "second")
+        concurrent.futures.wait([first])
+        server.may_end.set()
+        assert first.result() == ["mine"]
+        assert second.result() == []
+
+
 def test_configured_headers(server):
     """every header is sent once, and those of the protocol are reported and ignored"""
     reserved = [
