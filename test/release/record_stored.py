@@ -1,8 +1,8 @@
-"""Records the sets of test/stored with the previous release. A set that exists is never replaced.
+"""Records this version's sets in test/stored. A set that exists is never replaced.
 
     pytest test/release/record_stored.py
 
-Run it as the first step after a release that has changed a format. All keys in a set are made up.
+Run it just before a release that changes a format. All keys in a set are made up.
 """
 
 import io
@@ -17,15 +17,19 @@ import time
 import pytest
 
 import team
-from host import OLD_FORMATS, previous_release, previous_tree
-from lab import WAIT_TIMEOUT_S, wait_until
+from host import previous_release
+from lab import WAIT_TIMEOUT_S, build_directory, wait_until
 from login_client import Client
 from recovery import files_of
-from stored import SETS, StoredCluster, first_home_name
+from stored import SETS, StoredCluster, script
 
-HOLD = "ERLMCP_STATE_VERSION_MAX"
-REPORTS = ["key list", "user list", "history", "calls"]
+PROGRAM = pathlib.Path(build_directory(), "src/cmd/erlmcp")
+REPORTS = ["key list", "user list", "secret list", "history", "calls"]
 RULES = {"rules": [{"users": ["*"], "upstreams": ["*"]}]}
+
+
+def version_of(program):
+    return subprocess.check_output([program, "--version"], text=True).split()[1]
 
 
 def run_as(lab, release, **settings):
@@ -80,15 +84,12 @@ def record_call(lab, user, key):
     client = team.User(lab.member, user, key).initialize()
     message = client.message("tools/call", name="notebook_save", arguments={"line": user})
     assert b"saved" in client.send("POST", message, headers={"Idempotency-Key": "once"}).read()
-    (notes,) = (path for path in lab.homes.rglob("notes") if path.read_text() == user + "\n")
-    home = notes.relative_to(lab.homes).parts[0]
-    assert home == first_home_name(lab.homes, "notebook", f"user:{user}")
+    assert user + "\n" in (path.read_text() for path in lab.homes.rglob("notes"))
     return {
         "user": user,
         "key": key,
         "session": client.headers["Mcp-Session-Id"],
         "message": message,
-        "home": home,
     }
 
 
@@ -99,6 +100,28 @@ def fill(lab, contents, prefix=""):
     contents["people"].append(person)
     contents["calls"].append(record_call(lab, prefix + "ann", next(iter(keys))))
     return browser
+
+
+def record_removal(lab):
+    """Remove a user who has a home, release the name, and return that user's key."""
+    key = lab.admin("key", "create", "--user", "dave").strip()
+    assert team.User(lab.member, "dave", key).initialize().call("notebook_load") == ""
+    lab.admin("user", "remove", "dave")
+    lab.admin("user", "unblock", "dave")
+    return key
+
+
+def record_shared_secret(lab):
+    """Add a server whose token the cluster stores, and return that token."""
+    token = "of-everyone"
+    done = lab.member.shell("sh", "-c", f"echo {token} | erlmcp-admin secret set wiki")
+    assert done.returncode == 0, done
+    file = pathlib.Path(lab.file)
+    servers = json.loads(file.read_text())
+    servers["mcpServers"]["wiki"] = script("env_server.py", env={"TOKEN": "${secret:wiki}"})
+    file.write_text(json.dumps(servers))
+    lab.admin("apply", "--force", "--servers", lab.file)
+    return token
 
 
 def record_revocation(lab, browser):
@@ -124,10 +147,9 @@ def pack(target, directory, names):
 
 
 def record_init(target, directory):
-    tree = previous_tree(installable=True)
     hosts = ["--name", "mcp.example.com", "192.0.2.1", "192.0.2.2", "192.0.2.3"]
     (directory / "mcp.json").write_text('{"mcpServers": {"a": {"command": "cat"}}}')
-    command = [tree / "build/src/cmd/erlmcp", "init", "team", "--config", "mcp.json", *hosts]
+    command = [PROGRAM, "init", "team", "--config", "mcp.json", *hosts]
     subprocess.run(command, cwd=directory, check=True)
     (directory / "team/steps.txt").unlink()  # commands with this machine's paths; nothing reads it
     pack(target, directory, ["team"])
@@ -135,10 +157,10 @@ def record_init(target, directory):
 
 @pytest.mark.parametrize("inherited", [False, True], ids=["own", "inherited"])
 def test_record(tmp_path, inherited):
-    """The own set ends in a snapshot. The inherited one is a log that begins at state version 1."""
-    release = previous_release("erlmcp-admin")
-    version = subprocess.check_output([release, "--version"], text=True).split()[1]
-    target = SETS / (f"{version}-from-{OLD_FORMATS}" if inherited else version)
+    """The own set ends in a snapshot. The inherited one is a log that the previous release began."""
+    previous = previous_release("erlmcp-admin")
+    version = version_of(PROGRAM)
+    target = SETS / (f"{version}-from-{version_of(previous)}" if inherited else version)
     if target.exists():
         pytest.skip(f"{target.name} is recorded")
     made = tmp_path / "set"
@@ -147,18 +169,13 @@ def test_record(tmp_path, inherited):
     with StoredCluster() as lab:
         lab.settings["HOME"] = lab.directory  # the data directory records it
         if inherited:
-            oldest = previous_release("erlmcp-admin", version=OLD_FORMATS)
-            run_as(lab, oldest, **{HOLD: "1"})
+            run_as(lab, previous)
             fill(lab, contents, "old-")
-            run_as(lab, oldest)
-            wait_until(
-                lambda: "state_version => 3"
-                in lab.member.eval("erlmcp_cluster_sync:get_sync_status()."),
-                WAIT_TIMEOUT_S,
-            )
         snapshots = {"ERLMCP_SNAPSHOT_THRESHOLD": "16", "ERLMCP_SNAPSHOT_TRAILING": "1"}
-        run_as(lab, release, **({} if inherited else snapshots))
-        lab.admin("apply", "--force", "--servers", lab.file)
+        run_as(lab, "erlmcp", **({} if inherited else snapshots))
+        wait_until(lambda: lab.rows()["record_keepers"], WAIT_TIMEOUT_S, "the state is upgraded")
+        contents["shared_secret"] = record_shared_secret(lab)
+        contents["keys"][record_removal(lab)] = 401
         contents["revoked_at_mail"] = record_revocation(lab, fill(lab, contents))
         (tmp_path / "rules.json").write_text(json.dumps(RULES))
         lab.admin("apply", "--force", "--rules", str(tmp_path / "rules.json"))

@@ -64,6 +64,8 @@ class Opened(StoredCluster):
 
     def place_homes(self):
         """Give each home the name that its release would have chosen in this directory."""
+        if (self.homes / ".origin").exists():  # then the names do not depend on the directory
+            return
         for call in self.contents["calls"]:
             name = first_home_name(self.homes, "notebook", f"user:{call['user']}")
             (self.homes / call["home"]).rename(self.homes / name)
@@ -99,6 +101,11 @@ class Opened(StoredCluster):
             assert sse.last_message(response)["result"]["content"] == [
                 {"type": "text", "text": f"saved {call['user']}"}
             ]
+
+    def check_shared_secret(self):
+        if token := self.contents.get("shared_secret"):
+            user = team.User(self.member, "holder", self.contents["calls"][0]["key"]).initialize()
+            assert call_when_listed(user, "wiki_env").split()[1] == token
 
 
 def call_when_listed(user, tool):
@@ -141,6 +148,7 @@ def test_data_directory(name):
         assert_kept(contents["rows"], lab.rows())
         lab.check_keys()
         lab.check_results()
+        lab.check_shared_secret()
         for person in contents["people"]:
             check_person(lab, person)
         wait_until(
@@ -157,7 +165,7 @@ def test_data_directory(name):
 
 @each_set
 def test_backup(name):
-    """a restore has the revisions, keys, blocks, sessions, results and personal tokens"""
+    """a restore has the revisions, keys, blocks, sessions, results, and shared and personal tokens"""
     with Opened(name) as lab:
         backup = str(SETS / name / "erlmcp.backup")
         lab.member.wipe()
@@ -171,6 +179,7 @@ def test_backup(name):
         lab.check_revision()
         lab.check_keys()
         lab.check_results()
+        lab.check_shared_secret()
         for person in lab.contents["people"]:
             user = Client(lab, person["name"]).redeem().user(lab.member).initialize()
             token = call_when_listed(user, "tracker_env").split()[1]
