@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import json
+import pathlib
 import re
 import secrets
 import subprocess
@@ -11,6 +12,7 @@ import pytest
 import images
 from cluster import TOP, WAIT_S, wait_for
 from host import OLD_FORMATS, previous_tree
+from lab import server_path
 from release import (
     CHART,
     CLIENT_NAMESPACE,
@@ -27,8 +29,20 @@ from sign_in_cluster import CLIENT_ID, CLIENT_SECRET, new_key_line
 from signed_in_load import TOKEN_LIFETIME_S, SignedInLoad
 from stalls import premise
 
+CHANGELOG = TOP / "CHANGELOG.md"
 GUIDE = TOP / "doc" / "operations" / "upgrading.md"
 TRUST = "NODE_EXTRA_CA_CERTS=/tmp/ca.pem"
+RUN_COMMAND = """
+import { Client } from "@modelcontextprotocol/sdk/client/index.js";
+import { StreamableHTTPClientTransport } from "@modelcontextprotocol/sdk/client/streamableHttp.js";
+const [url, key, command] = process.argv.slice(1);
+const client = new Client({ name: "kubernetes-test", version: "1" });
+const requestInit = { headers: { Authorization: `Bearer ${key}` } };
+await client.connect(new StreamableHTTPClientTransport(new URL(url), { requestInit }));
+const { content } = await client.callTool({ name: "run", arguments: { command } });
+console.log(JSON.stringify(content.map((part) => part.text)));
+await client.close();
+"""
 
 
 def validate_with_new_image(release):
@@ -42,6 +56,20 @@ def validate_with_new_image(release):
         "REGISTRY/erlmcp:VERSION", images.reference("erlmcp")
     )
     return release.cluster.run("bash", "-ec", script, check=False)
+
+
+def save_homes(release):
+    """Run the changelog's upgrade step for the homes in each pod."""
+    (command,) = re.findall(r"```sh\n *(kubectl exec POD .*?)```", CHANGELOG.read_text(), re.S)
+    for pod in release.pods():
+        script = command.replace("POD", f"-n {release.namespace} {pod}")
+        release.cluster.run("bash", "-ec", script)
+
+
+def run_in_home(cluster, url, key, command):
+    """Have the upstream `shell` run a command for the key's user, and return the result's texts."""
+    node = ["env", TRUST, "node", "--input-type=module", "-e", RUN_COMMAND]
+    return json.loads(cluster.run(*IN_CLIENT_POD, *node, url + "/shell", key, command).stdout)
 
 
 def previous_values(site):
@@ -64,6 +92,10 @@ def previous_values(site):
         "upstreams": {
             "v1": {**upstream(0), "env": {"CACHE": "redis://localhost:6379"}},
             "v2": upstream(0, "shared"),
+            "shell": {
+                **upstream(0, "user"),
+                "args": ["-c", pathlib.Path(server_path("shell_server.sh")).read_text()],
+            },
         },
         "auth": {"apiKeys": True, "rules": [{"groups": ["dev"], "upstreams": ["*"]}]},
         "tls": {"secretName": "erlmcp-tls", "http": True, "cluster": True},
@@ -188,7 +220,7 @@ def ready_images(release):
 @pytest.mark.retry_on_stall
 @pytest.mark.parametrize("reuse", [False, True], ids=["values_file", "reuse_values"])
 def test_helm_upgrade(site, start_script, reuse):
-    """the new validate runs in an old pod, and `helm upgrade` fails no call and keeps sessions, keys, blocks, logins and connections"""
+    """the new validate runs in an old pod, and `helm upgrade` fails no call and keeps sessions, keys, blocks, logins, connections and homes"""
     tree = previous_tree(installable=True)
     site.cluster.load(images.write("previous", tree, site.cluster.directory))
     release = Release(
@@ -253,6 +285,9 @@ def test_helm_upgrade(site, start_script, reuse):
     for section, members in changes.items():
         values[section] = {**values[section], **members}
     wait_for(lambda: outcomes(alice) == ["done"] * 2, "the proxies reach the members", 90)
+    if HAS_LANDLOCK:  # only a sandbox has homes
+        assert run_in_home(site.cluster, url, alice, "echo kept | tee $HOME/notes") == ["kept"]
+        save_homes(release)
     # The v1 clients never open a second session, so they are served only if theirs survives.
     with Clients(
         site.cluster, "load", url, variables=[TRUST, f"KEY={alice}"]
@@ -288,6 +323,7 @@ def test_helm_upgrade(site, start_script, reuse):
         check_served(0)
     failed = clients.check("upgrade") + colleagues.failed()
     assert outcomes(alice) == ["done"] * 2 and outcomes(blocked) == [403] * 2
+    assert not HAS_LANDLOCK or "kept" in run_in_home(site.cluster, url, alice, "cat $HOME/notes")
     assert release.status()["revision"]
     wait_for_doctor(release)
     release.remove()
