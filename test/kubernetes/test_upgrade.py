@@ -220,7 +220,7 @@ def ready_images(release):
 @pytest.mark.retry_on_stall
 @pytest.mark.parametrize("reuse", [False, True], ids=["values_file", "reuse_values"])
 def test_helm_upgrade(site, start_script, reuse):
-    """the new validate runs in an old pod, and `helm upgrade` fails no call and keeps sessions, keys, blocks, logins, connections and homes"""
+    """the new validate runs in an old pod, and `helm upgrade` fails no call and keeps sessions, credentials, blocks and homes"""
     tree = previous_tree(installable=True)
     site.cluster.load(images.write("previous", tree, site.cluster.directory))
     release = Release(
