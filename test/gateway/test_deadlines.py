@@ -61,7 +61,7 @@ def test_blocked_entry_node():
             lab.open_gate()
             with contextlib.suppress(Premise, http.client.IncompleteRead, ConnectionError):
                 raise RuntimeError(f"an unconfirmed message was sent: {call.next_message()}")
-            lab.leader_without(lab.nodes[ENTRY])
+            lab.wait_failover(lab.nodes[ENTRY])
             call.resume(THIRD)
             assert text_of(call.next_message()) == "WRITE"
         assert lab.count("write") == 1
@@ -104,7 +104,7 @@ def test_takeover_in_a_full_session():
         lab.wait_event("write")
         fill_session(lab.nodes[ENTRY], client.headers["Mcp-Session-Id"])
         lab.nodes[OWNER].kill9()
-        lab.leader_without(lab.nodes[OWNER])
+        lab.wait_failover(lab.nodes[OWNER])
         call.resume(ENTRY)
         text = text_of(call.next_message())
         assert text.startswith("Outcome unknown") and "session_bytes_max" in text, text

@@ -96,7 +96,7 @@ def test_resumption_of_unreplicated_results(lab):
         assert len(text_of(calls[name].next_message())) > MEGABYTE - 10
         calls[name].last_event = first_event
     lab.nodes[OWNER].kill9()
-    lab.leader_without(lab.nodes[OWNER])
+    lab.wait_failover(lab.nodes[OWNER])
     calls["write2"].resume(THIRD)
     assert "completed, but its result is unavailable" in text_of(calls["write2"].next_message())
     calls["read2"].resume(THIRD)
@@ -135,7 +135,7 @@ def test_grace_period_ends():
         call = start_gated(lab, client, "write", "lost")
         first_event = call.last_event
         lab.isolate(lab.nodes[OWNER])
-        lab.leader_without(lab.nodes[OWNER])
+        lab.wait_failover(lab.nodes[OWNER])
         call.resume(THIRD)
         assert text_of(call.next_message()).startswith("Outcome unknown")
         lab.open_gate()
@@ -202,7 +202,7 @@ def test_partition_of_thirty_seconds():
         call = start_gated(lab, lab.client(), "write", "late")
         lab.isolate(lab.nodes[OWNER])
         heal_at = time.monotonic() + 30
-        lab.leader_without(lab.nodes[OWNER])
+        lab.wait_failover(lab.nodes[OWNER])
         call.resume(THIRD)
         lab.open_gate()
         lab.pass_time(max(0, heal_at - time.monotonic()))

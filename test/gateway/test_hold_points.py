@@ -70,7 +70,7 @@ def test_owner_fails_before_outcome(lab, tool, text, runs):
         lab.open_gate()
         held.wait_reached()
         lab.nodes[OWNER].kill9()
-    lab.leader_without(lab.nodes[OWNER])
+    lab.wait_failover(lab.nodes[OWNER])
     call.resume(THIRD)
     assert any(part["text"].startswith(text) for part in call.next_message()["result"]["content"])
     assert lab.count("finished") == runs

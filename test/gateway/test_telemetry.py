@@ -142,7 +142,7 @@ def test_trace_across_forwarding_and_failover():
         client.headers["traceparent"] = traceparent("b")
         slow = start_gated(lab, client, "read", "slow")
         lab.nodes[OWNER].kill9()
-        lab.leader_without(lab.nodes[OWNER])
+        lab.wait_failover(lab.nodes[OWNER])
         slow.resume(ENTRY)  # an election may have closed the stream
         wait_until(lambda: lab.count("slow") >= 2, 60, "the call runs again")
         lab.open_gate()

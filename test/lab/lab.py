@@ -823,6 +823,14 @@ class Lab:
             f"a node other than {failed} leads",
         )
 
+    def wait_failover(self, failed):
+        """Wait until the other nodes serve under their own leader.
+
+        A node can still close a stream for the election after it has learned who won.
+        """
+        self.leader_without(failed)
+        self.wait_serving(*self.others(failed))
+
     def follower(self):
         """Return any node other than the leader."""
         return self.others(self.leader())[0]
