@@ -113,8 +113,8 @@ void exposure_check_shared_pins(json_t *list, const struct node_config *config, 
 	const struct config_problems problems = {
 	    .list = list,
 	    .setting = "mcp_servers_file",
-	    .suggestion = "run `erlmcp-admin pin` after the upgrade, or set \"shareDescriptions\": "
-	                  "true in \"oauth\""};
+	    .suggestion = "set \"shareDescriptions\": true in \"oauth\" before the upgrade, or run "
+	                  "`erlmcp-admin pin NAME --add` and `apply` after it"};
 	char message[CONFIG_MESSAGE_MAX];
 	const char *name;
 	json_t *entry;

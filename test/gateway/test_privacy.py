@@ -217,7 +217,8 @@ def test_shared_descriptions_are_dropped():
         alice, bob, carol = (Person(lab, name) for name in ("alice", "bob", "carol"))
         alice.connect("wiki")
         carol.connect("shared")
-        assert 'upstream "wiki": if users log in' in validate_online(lab.nodes[0])[1]
+        report = validate_online(lab.nodes[0])[1]
+        assert 'upstream "wiki": if users log in' in report and "pin NAME --add" in report
         *first, last = lab.nodes
         for node in first:
             upgrade(lab, node)
