@@ -56,11 +56,13 @@ SAMPLE_INTERVAL_S = 1
 REST_MAX_S = 300
 # The helpers assert that a step succeeded, which a fault can prevent.
 INTERRUPTED = (OSError, http.client.HTTPException, AssertionError, ValueError, KeyError)
-# Short lifetimes and a short log, so that expiry balances creation within the warm-up.
+# Short lifetimes and a short log, so that expiry balances creation within the warm-up. The store
+# hovers around 16 MiB, above which snapshots wait for up to 16 thresholds of entries. With a higher
+# threshold, the log in memory would become eight times as long at a random time in the run.
 SETTINGS = {
     "ERLMCP_MCP_SESSION_IDLE_TIMEOUT": "10m",
     "ERLMCP_UPSTREAM_IDLE_TIMEOUT": "1m",
-    "ERLMCP_SNAPSHOT_THRESHOLD": "1024",
+    "ERLMCP_SNAPSHOT_THRESHOLD": "128",
     "ERLMCP_SNAPSHOT_TRAILING": "512",
     "ERLMCP_UPSTREAM_SANDBOX": "on",
     "ERLMCP_AUDIT_LOG_FILE_BYTES": "1M",
