@@ -68,6 +68,14 @@ def wait_reported(node, error):
     wait_until(lambda: error.replace(" ", "") in unwrapped_status(), 60, "the status has the error")
 
 
+def assert_sandbox_refused(user, upstream, error):
+    """Only the operator learns the cause, because callers never see a process's stderr."""
+    response = remember(user, upstream)
+    assert "exited with status 126" in response and "The call did not run" in response
+    assert NOT_RESPONDING not in response
+    wait_reported(user.node, f"sandbox: cannot grant or hide {error}")
+
+
 def test_program(tmp_path):
     """an unsandboxed program whose execve() hangs delays only its own upstream"""
     program = tmp_path / "server"
@@ -149,9 +157,7 @@ def test_sandbox_and_restart(mount):
             carol = team.User(node, "carol").initialize()
             wait_working(carol, "web")
             # The new node cannot know whether the token file is a link into the granted directory.
-            error = f"{mount}/token: {NOT_RESPONDING}"
-            assert error in remember(carol, "boxed")
-            wait_reported(node, "sandbox: cannot grant or hide")
+            assert_sandbox_refused(carol, "boxed", f"{mount}/token: {NOT_RESPONDING}")
         wait_working(carol, "token")
         wait_working(carol, "boxed")
 
@@ -160,7 +166,7 @@ def test_sandbox_and_restart(mount):
 @pytest.mark.skipif(KERNEL_ABI < DEBIAN_12_ABI, reason="this kernel has no Landlock ABI 2")
 @pytest.mark.parametrize("names", [["a"], ["a", "b"]], ids=["own", "shared"])
 def test_sandbox_grant(mount, names):
-    """a process whose grant hangs fails to start, and the call and the status name the path"""
+    """a process whose grant hangs fails to start, and the status names the path"""
     entry = python("good", state="user", sandbox={"read": [os.path.dirname(SERVER), str(mount)]})
     error = f"{mount}: {NOT_RESPONDING}"
     with Gateway(**dict.fromkeys(names, entry)) as lab:
@@ -170,8 +176,7 @@ def test_sandbox_grant(mount, names):
         with hung(mount):
             lab.pass_time(1)  # for which the node trusts its last check
             remember(team.User(node, "bob").initialize(), "a")  # may get a spare
-            assert error in remember(alice, "a")
-            wait_reported(node, error)
+            assert_sandbox_refused(alice, "a", error)
         wait_working(alice, "a")
 
 
