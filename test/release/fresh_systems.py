@@ -76,7 +76,7 @@ class System:
         self.root.mkdir()
         subprocess.run(["tar", "-xf", base_archive(suite), "-C", self.root], check=True)
         subprocess.run(
-            ["git", "clone", "-q", "--no-hardlinks", TOP, f"{self.root}{CHECKOUT}"], check=True
+            ["git", "clone", "-q", "--no-local", TOP, f"{self.root}{CHECKOUT}"], check=True
         )
         # npm must trust what this machine trusts, such as the certificate of a company's proxy.
         shutil.copy(ssl.get_default_verify_paths().cafile, self.root / "etc/host-certificates.pem")
