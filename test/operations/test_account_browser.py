@@ -113,6 +113,7 @@ def test_keyboard_phone_and_color_schemes():
         assert "Not connected" in browser.text()
         browser.size(800, 970)
         if "PICTURES" in os.environ:  # make pictures
+            browser.open(f"{lab.public_url}/account")  # without the notice about the status page
             browser.screenshot(
                 os.path.join(os.environ["PICTURES"], "account.webp"), full_page=False
             )
