@@ -17,7 +17,7 @@ import pytest
 import busy
 import outcomes
 from busy import Caller
-from gateway import Gateway
+from gateway import Gateway, WiredGateway
 from lab import COOKIE, WAIT_TIMEOUT_S, wait_until
 from mcp import Client
 from outcomes import Reply
@@ -158,10 +158,6 @@ def test_full_session(lab):
         tag, message = call_message(client, "write")
         _, text = client.send(lab.nodes[1], message)
     assert "did not run" in text and "too many" in text and tag not in busy.effects(lab), text
-
-
-class WiredGateway(Gateway):
-    mode = "wire"
 
 
 @pytest.mark.partitions

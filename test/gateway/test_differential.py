@@ -356,16 +356,16 @@ def test_tasks():
     ]
     forms = {"session": "2025-11-25", "extension": SESSIONLESS}
     servers = {form: [sys.executable, "-B", server_path("task_server.py"), form] for form in forms}
-    with cluster(
-        3,
-        **{
-            form: {"command": server[0], "args": server[1:], "state": "cluster"}
-            for form, server in servers.items()
-        },
-    ) as urls:
-        for form, version in forms.items():
-            with Direct(servers[form], version) as direct:
-                expected = {outcome: run_task(direct, "job", outcome) for outcome in outcomes}
+    # Sessionless calls run on their entry node. Through another one, the client could get the result in
+    # place of a task that has ended already.
+    for (form, version), state in zip(forms.items(), ("session", "shared")):
+        with Direct(servers[form], version) as direct:
+            expected = {outcome: run_task(direct, "job", outcome) for outcome in outcomes}
+        entries = {
+            name: {"command": server[0], "args": server[1:], "state": state}
+            for name, server in servers.items()
+        }
+        with cluster(3, **entries) as urls:
             for path, tool in ("/session", "job"), ("", "extension_job"):
                 with RoundRobin([url + path for url in urls], version) as proxied:
                     assert_same(

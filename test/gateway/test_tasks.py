@@ -10,7 +10,7 @@ import pytest
 
 import sse
 import team
-from gateway import Gateway, apply_edit
+from gateway import Gateway, WiredGateway, apply_edit
 from lab import server_path, wait_until
 
 META = "io.modelcontextprotocol/"
@@ -273,3 +273,28 @@ def test_mutating_task_of_a_failed_node_is_not_repeated(lab):
     client.nodes = itertools.cycle(lab.nodes[:2])
     assert "Outcome unknown" in client.wait(task, "failed")["statusMessage"]
     assert client.call("own_log", name="lost") == ""
+
+
+@pytest.mark.partitions
+def test_task_that_ends_before_its_entry_node_knows_of_it():
+    """if the owner's response overtakes the log, a session still gets its task, and a sessionless client the result"""
+    with WiredGateway(3, own=upstream("session", "user")) as lab, lab.on_bridge():
+        lab.settings.update(team.SETTINGS)
+        leader = lab.serve("own").leader()
+        owner, entry = lab.others(leader)
+        lab.keys = {"alice": team.create_key(leader, "alice")}
+        assert (
+            team.User(owner, "alice", lab.keys["alice"]).call("own_release", name="") == "released"
+        )
+        session, sessionless = (Client(lab, "alice", form) for form in ("session", "extension"))
+        session.nodes = sessionless.nodes = itertools.repeat(entry)
+        lab.fabric.shape([(leader.host, entry.host)], delay_ms=300)
+        assert session.finish(session.start("own_job", name="one")) == ([], "one")
+
+        result = sessionless.request("tools/call", name="own_job", arguments={"name": "two"})[
+            "result"
+        ]
+        if result["resultType"] == "task":  # the extension allows both
+            result = sessionless.wait(result["taskId"], "completed")["result"]
+        assert (result["resultType"], result["content"][0]["text"]) == ("complete", "two")
+        assert "upstream-" not in str(result), "the upstream's own task ID is hidden"

@@ -176,6 +176,12 @@ class BridgedGateway(Gateway):
     mode = "bridge"
 
 
+class WiredGateway(Gateway):
+    """Its links can be delayed and made to lose packets."""
+
+    mode = "wire"
+
+
 def rewrite(lab, **servers):
     """Replace the servers file by renaming, as editors do, and put it in force."""
     with open(lab.file + ".new", "w", encoding="utf-8") as file:
