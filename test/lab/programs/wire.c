@@ -438,9 +438,10 @@ static void seed_directions(struct wire *w, uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	struct wire *w = calloc(1, sizeof *w);
+	static struct wire wire; /* keeps the frames that are queued at exit reachable */
+	struct wire *w = &wire;
 
-	if (w == NULL || argc < 3 || argc - 2 > PORTS_MAX) {
+	if (argc < 3 || argc - 2 > PORTS_MAX) {
 		fprintf(stderr, "usage: %s SEED NETNS_FILE... (at most %d)\n", argv[0], PORTS_MAX);
 		return 64;
 	}
