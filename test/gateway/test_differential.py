@@ -12,10 +12,12 @@ import tempfile
 import pytest
 
 import real_servers
+import team
 from catalog import upstream
 from conversation import CAPABILITIES, Direct, RoundRobin, assert_same, loads
 from differential import cluster
 from everything import EVERYTHING, everything, normalize_list
+from gateway import Gateway
 from generated_server import generate, payload, payloads
 from lab import server_path, wait_until
 from mcp import NODE
@@ -305,7 +307,7 @@ def test_dual_version_upstreams():
             compare(urls, version, "http", "dual")
 
 
-def run_task(client, tool, outcome):
+def run_task(client, prefix, outcome):
     """Run a task in the client's form. Return its final status and its outcome, without IDs and times."""
     sessionless = client.version == SESSIONLESS
     meta = {
@@ -321,15 +323,17 @@ def run_task(client, tool, outcome):
             )
         )[-1]
 
-    created = loads(send("tools/call", name=tool, arguments={"outcome": outcome}, task={}))[
-        "result"
-    ]
+    # It is held, because a sessionless client may get the result in place of a task that has ended.
+    arguments = {"outcome": outcome, "hold": True}
+    created = loads(send("tools/call", name=prefix + "job", arguments=arguments, task={}))["result"]
     task = created.get("task", created)["taskId"]
-    status = wait_until(
-        lambda: (s := loads(send("tasks/get", taskId=task))["result"]["status"]) != "working" and s,
-        30,
-        "the task ends",
-    )
+
+    def release():  # each time, because the upstream may not have had the task before
+        send("tools/call", name=prefix + "release", arguments={"name": ""})
+        status = loads(send("tasks/get", taskId=task))["result"]["status"]
+        return status != "working" and status
+
+    status = wait_until(release, 30, "the task ends")
     line = send("tasks/get" if sessionless else "tasks/result", taskId=task)
     holder = dict(dict(exact(line))["result"] if sessionless else exact(line))
     return (
@@ -356,22 +360,24 @@ def test_tasks():
     ]
     forms = {"session": "2025-11-25", "extension": SESSIONLESS}
     servers = {form: [sys.executable, "-B", server_path("task_server.py"), form] for form in forms}
-    # Sessionless calls run on their entry node. Through another one, the client could get the result in
-    # place of a task that has ended already.
-    for (form, version), state in zip(forms.items(), ("session", "shared")):
-        with Direct(servers[form], version) as direct:
-            expected = {outcome: run_task(direct, "job", outcome) for outcome in outcomes}
-        entries = {
-            name: {"command": server[0], "args": server[1:], "state": state}
-            for name, server in servers.items()
-        }
-        with cluster(3, **entries) as urls:
-            for path, tool in ("/session", "job"), ("", "extension_job"):
-                with RoundRobin([url + path for url in urls], version) as proxied:
-                    assert_same(
-                        expected,
-                        {outcome: run_task(proxied, tool, outcome) for outcome in outcomes},
-                    )
+    # One process serves all nodes. Unlike a "cluster" server, it survives a pause of its node.
+    entries = {
+        form: {"command": server[0], "args": server[1:], "state": "user"}
+        for form, server in servers.items()
+    }
+    with Gateway(3, **entries) as lab:
+        lab.settings.update(team.SETTINGS)
+        key = team.create_key(lab.serve(*forms).nodes[0], "alice")
+        for form, version in forms.items():
+            with Direct(servers[form], version) as direct:
+                expected = {outcome: run_task(direct, "", outcome) for outcome in outcomes}
+            for path, prefix in ("/session", ""), ("", "extension_"):
+                urls = [url + path for url in lab.url.split(",")]
+                actual = {}
+                for first, outcome in enumerate(outcomes):  # each enters at another node
+                    with RoundRobin(urls[first:] + urls[:first], version, key=key) as proxied:
+                        actual[outcome] = run_task(proxied, prefix, outcome)
+                assert_same(expected, actual)
 
 
 def raw(client, tool, *lines, **arguments):

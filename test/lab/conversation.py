@@ -107,9 +107,9 @@ class Direct(Conversation):
 class RoundRobin(Conversation):
     """A conversation over Streamable HTTP that sends each message to the next of the given URLs."""
 
-    def __init__(self, urls, version=SESSION, capabilities=CAPABILITIES):
+    def __init__(self, urls, version=SESSION, capabilities=CAPABILITIES, key=None):
         self.urls = itertools.cycle(map(urllib.parse.urlsplit, urls))
-        client = McpClient("", version, capabilities=capabilities, application="test")
+        client = McpClient("", version, key, capabilities=capabilities, application="test")
         client.timeout_s = TIMEOUT_S
         super().__init__(client)
 
