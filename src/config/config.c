@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "config/config_internal.h"
+#include "lib/base/array.h"
 #include "replication/cluster/remedies.h"
 #include "replication/store/store.h"
 
@@ -301,7 +302,7 @@ static void check_constraints(struct config *c)
 	     "setting or upgrade erlmcp"},
 	};
 
-	for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		if (rules[i].violated)
 			config_report(c, DIAGNOSTIC_ERROR, "%s", rules[i].message);
 	}

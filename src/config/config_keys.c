@@ -4,6 +4,7 @@
 
 #include "config/config.h"
 #include "config/units.h"
+#include "lib/base/array.h"
 #include "replication/store/limits.h"
 
 #define FIELD(name) offsetof(struct node_config, name)
@@ -234,4 +235,4 @@ static const struct config_key core_keys[] = {
 /* clang-format on */
 
 const struct config_key *config_keys = core_keys;
-size_t config_n_keys = sizeof core_keys / sizeof core_keys[0];
+size_t config_n_keys = ARRAY_LEN(core_keys);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "config/config_internal.h"
+#include "lib/base/array.h"
 #include "lib/base/spelling.h"
 #include "lib/base/text.h"
 
@@ -90,7 +91,7 @@ bool config_is_unknown_variable(const char *name, const char *value)
 
 	if (!text_starts_with(name, "ERLMCP_") || value[0] == '\0' || config_find_env(name) >= 0)
 		return false;
-	for (size_t i = 0; i < sizeof not_settings / sizeof not_settings[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(not_settings); i++) {
 		if (strcmp(name, not_settings[i]) == 0)
 			return false;
 	}

@@ -4,6 +4,7 @@
 
 #include "config/config_internal.h"
 #include "config/settings.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "lib/os/public_log.h"
@@ -341,7 +342,7 @@ static void append_common_settings(struct buf *b)
 	buf_printf(b, "\n## Common settings\n\n"
 	              "Most deployments set only these, and leave the others at their defaults.\n\n"
 	              "| Setting | Purpose |\n|---|---|\n");
-	for (size_t i = 0; i < sizeof common / sizeof common[0]; i++)
+	for (size_t i = 0; i < ARRAY_LEN(common); i++)
 		buf_printf(b, "| [`%s`](#%s) | %s |\n", common[i].name, common[i].name,
 		           common[i].purpose);
 }

@@ -10,6 +10,7 @@
 #include "erlang/eval/eval.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
+#include "lib/base/array.h"
 #include "lib/base/spelling.h"
 #include "lib/os/text_file.h"
 
@@ -282,7 +283,7 @@ static const struct {
 	const char *key; /* NULL for --state, which exists only on the command line */
 } short_options[] = {{"config", "mcp_servers_file"}, {"port", "http_port"}, {"state", NULL}};
 
-enum { N_SHORT_OPTIONS = sizeof short_options / sizeof short_options[0] };
+enum { N_SHORT_OPTIONS = ARRAY_LEN(short_options) };
 
 static const char *short_option_name(size_t i)
 {

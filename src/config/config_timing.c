@@ -5,6 +5,7 @@
 
 #include "config/config_internal.h"
 #include "config/options.h"
+#include "lib/base/array.h"
 
 static const char *const timing_settings[] = {
     "heartbeat_ms", "detection_ms",    "peer_idle_timeout_ms",
@@ -67,7 +68,7 @@ static bool is_violated(struct config *c, const struct timing_rule *rule)
 
 static bool has_conflict(struct config *c)
 {
-	for (size_t i = 0; i < sizeof timing_rules / sizeof timing_rules[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(timing_rules); i++) {
 		if (is_violated(c, &timing_rules[i]))
 			return true;
 	}
@@ -87,7 +88,7 @@ static void derive(struct config *c, const char *name, uint32_t value)
 		return;
 	*value_of(c, name) = value;
 	origin->source = SOURCE_DERIVED;
-	for (size_t i = 0; i < sizeof timing_settings / sizeof timing_settings[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(timing_settings); i++) {
 		const size_t len = strlen(origin->location);
 
 		if (!config_is_set(c, timing_settings[i]))
@@ -143,7 +144,7 @@ void config_resolve_timing(struct config *c)
 	if (!has_conflict(c))
 		return;
 	derive_unset(c);
-	for (size_t i = 0; i < sizeof timing_rules / sizeof timing_rules[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(timing_rules); i++) {
 		if (is_violated(c, &timing_rules[i]))
 			report_violation(c, &timing_rules[i]);
 	}

@@ -11,6 +11,7 @@
 #include "config/units.h"
 #include "lib/base/address.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 
 struct field {
 	const struct config_key *key;
@@ -109,7 +110,7 @@ static enum status parse_bool(const struct field *f)
 	} words[] = {{"true", true}, {"false", false}, {"1", true},  {"0", false},
 	             {"yes", true},  {"no", false},    {"on", true}, {"off", false}};
 
-	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
 		if (strcasecmp(f->text, words[i].text) == 0) {
 			*(bool *)f->dest = words[i].value;
 			return ST_OK;
@@ -314,7 +315,7 @@ enum status config_parse(const struct config_key *key, const char *text, struct 
 	const struct field f = {key,    text,   (char *)values + key->offset,
 	                        values, reason, reason_cap};
 
-	assert(key->type < sizeof parsers / sizeof parsers[0]);
+	assert(key->type < ARRAY_LEN(parsers));
 	return parsers[key->type](&f);
 }
 

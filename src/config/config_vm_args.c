@@ -7,6 +7,7 @@
 #include "config/config_internal.h"
 #include "config/vmargs.h"
 #include "lib/base/arena.h"
+#include "lib/base/array.h"
 #include "lib/base/spelling.h"
 #include "lib/os/text_file.h"
 
@@ -243,8 +244,7 @@ static void handle_kernel_param(struct reader *r, size_t pos)
 			return;
 		}
 	}
-	for (size_t i = 0; i < sizeof ignored_kernel_params / sizeof ignored_kernel_params[0];
-	     i++) {
+	for (size_t i = 0; i < ARRAY_LEN(ignored_kernel_params); i++) {
 		if (strcmp(ignored_kernel_params[i].name, name) == 0) {
 			report_at(r, ignored_kernel_params[i].severity, pos, "-kernel %s %s: %s",
 			          name, word_at(r, pos + 1)->text, ignored_kernel_params[i].text);
@@ -313,8 +313,8 @@ static const struct flag flags[] = {
     {"-extra", handle_extra},
 };
 
-enum { N_FLAGS = sizeof flags / sizeof flags[0] };
-enum { N_IGNORED_FLAGS = sizeof ignored_flags / sizeof ignored_flags[0] };
+enum { N_FLAGS = ARRAY_LEN(flags) };
+enum { N_IGNORED_FLAGS = ARRAY_LEN(ignored_flags) };
 
 static const char *flag_name(size_t i)
 {

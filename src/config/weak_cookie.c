@@ -5,6 +5,7 @@
 
 #include "config/config.h"
 #include "lib/base/address.h"
+#include "lib/base/array.h"
 
 enum {
 	COOKIE_LENGTH_MIN = 16,  /* 16 random letters provide 75 bits of entropy */
@@ -37,7 +38,7 @@ static const char *describe_weakness(const char *cookie)
 		return "has fewer than 16 characters";
 	if (count_distinct_characters(cookie) < COOKIE_DISTINCT_MIN)
 		return "repeats a few characters";
-	for (size_t i = 0; i < sizeof published_cookies / sizeof *published_cookies; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(published_cookies); i++) {
 		if (strcmp(cookie, published_cookies[i]) == 0)
 			return "is a published example";
 	}

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_scan.h"
 #include "lib/base/json_text.h"
 #include "lib/base/utf8.h"
@@ -16,7 +17,6 @@
 #include "mcp/schema.h"
 #include "mcp/schema_rules.h"
 
-#define COUNT(array)     (sizeof(array) / sizeof((array)[0]))
 #define SAFE_INTEGER_MAX 9007199254740991.0
 
 enum { NAME_WORK_MAX = 16 << 20, WORK_PER_STEP = 32 }; /* in bytes scanned */
@@ -240,7 +240,7 @@ static bool collect_schemas(struct checker *c, json_t *schema, unsigned depth, j
 		(void)json_array_append(ret, schema);
 	json_array_foreach (schema, i, child)
 		ok = ok && collect_schemas(c, child, depth + 1, ret);
-	for (i = 0; ok && i < COUNT(in_place); i++)
+	for (i = 0; ok && i < ARRAY_LEN(in_place); i++)
 		ok = collect_schemas(c, json_object_get(schema, in_place[i]), depth + 1, ret);
 	json_object_foreach (json_object_get(schema, "dependentSchemas"), key, child)
 		ok = ok && collect_schemas(c, child, depth + 1, ret);
@@ -261,7 +261,7 @@ static bool collect_child_schemas(struct checker *c, json_t *schemas, const char
 		if (key != NULL && child == NULL)
 			child = json_object_get(schema, "additionalProperties");
 		ok = charge(c, key == NULL ? 0 : strlen(key)) && collect_schemas(c, child, 0, ret);
-		for (size_t k = 0; ok && key == NULL && k < COUNT(of_elements); k++)
+		for (size_t k = 0; ok && key == NULL && k < ARRAY_LEN(of_elements); k++)
 			ok = collect_schemas(c, json_object_get(schema, of_elements[k]), 0, ret);
 	}
 	return ok;
@@ -302,7 +302,7 @@ static bool check_spellings(struct checker *c, json_t *object, json_t *schemas)
 	size_t i;
 
 	json_array_foreach (schemas, i, child) {
-		for (size_t k = 0; k < COUNT(naming); k++) {
+		for (size_t k = 0; k < ARRAY_LEN(naming); k++) {
 			if (!collect_names(c, json_object_get(child, naming[k]), names))
 				return false;
 		}

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "lib/base/array.h"
+
 enum call_effect effect_of_rejected_attempt(enum call_attempt attempt)
 {
 	if (attempt == ATTEMPT_FIRST)
@@ -64,7 +66,7 @@ enum call_effect effect_read_0_10(const char *body)
 	    {". The call did not run", EFFECT_NONE},
 	};
 
-	for (size_t i = 0; body != NULL && i < sizeof phrases / sizeof phrases[0]; i++) {
+	for (size_t i = 0; body != NULL && i < ARRAY_LEN(phrases); i++) {
 		if (strstr(body, phrases[i].phrase) != NULL)
 			return phrases[i].effect;
 	}

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "mcp/definition.h"
@@ -110,7 +111,7 @@ bool mcp_requires_name_header(const struct rpc_message *message, const char **re
 	             {"resources/read", "uri"},  {"tasks/get", "taskId"},
 	             {"tasks/update", "taskId"}, {"tasks/cancel", "taskId"}};
 
-	for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(named); i++) {
 		if (strcmp(named[i].method, message->method) != 0)
 			continue;
 		*ret = json_opt_str(message->params, named[i].name);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/buf.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
@@ -241,8 +242,7 @@ static json_t *find_traversal(struct search *search, struct schema *schema, cons
 		/* With digits left over, the combinations have started to repeat. */
 		if (sampler.variant > 0 || buf_text(&sample) == NULL)
 			break;
-		for (size_t i = 0; i < sizeof insertions / sizeof insertions[0] && found == NULL;
-		     i++)
+		for (size_t i = 0; i < ARRAY_LEN(insertions) && found == NULL; i++)
 			found = try_insertion(search, schema, buf_text(&sample), insertions[i]);
 	}
 	return found;

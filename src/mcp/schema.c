@@ -9,6 +9,7 @@
 #include <pcre2.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/utf8.h"
 #include "mcp/schema_rules.h"
 
@@ -295,7 +296,7 @@ static bool has_line_break(const char *text, size_t len)
 	static const char *const breaks[] = {"\n", "\r", "\xc2\x85", "\xe2\x80\xa8",
 	                                     "\xe2\x80\xa9"};
 
-	for (size_t i = 0; i < sizeof breaks / sizeof breaks[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(breaks); i++) {
 		if (memmem(text, len, breaks[i], strlen(breaks[i])) != NULL)
 			return true;
 	}
@@ -503,7 +504,7 @@ json_t *schema_implied_types(const json_t *schema)
 {
 	json_t *names = json_array();
 
-	for (size_t i = 0; i < sizeof implied_types / sizeof implied_types[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(implied_types); i++) {
 		const char *const *keyword = implied_types[i].keywords;
 
 		while (*keyword != NULL && json_object_get(schema, *keyword) == NULL)
@@ -524,7 +525,7 @@ static bool check_implied_type(struct validator *v, const struct value_path *pat
 
 	if (json_object_size(schema) == 0 || json_object_get(schema, "type") != NULL)
 		return true;
-	for (size_t i = 0; i < sizeof implied_types / sizeof implied_types[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(implied_types); i++) {
 		for (const char *const *keyword = implied_types[i].keywords; *keyword != NULL;
 		     keyword++) {
 			if (json_object_get(schema, *keyword) == NULL)

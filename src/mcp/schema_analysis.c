@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "mcp/schema.h"
 #include "mcp/schema_rules.h"
@@ -84,7 +85,7 @@ static void walk_property(struct walk *walk, struct subschema at, const char *ke
 
 static void walk_applicators(struct walk *walk, const struct subschema *parent)
 {
-	for (size_t i = 0; i < sizeof applicators / sizeof applicators[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(applicators); i++) {
 		json_t *operand = json_object_get(parent->schema, applicators[i].keyword);
 		struct subschema at = *parent;
 
@@ -145,7 +146,7 @@ static bool has_bound(const json_t *schema)
 	static const char *const keywords[] = {"minimum", "maximum", "exclusiveMinimum",
 	                                       "exclusiveMaximum"};
 
-	for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(keywords); i++) {
 		if (json_object_get(schema, keywords[i]) != NULL)
 			return true;
 	}

@@ -5,12 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/spelling.h"
 #include "lib/base/text.h"
 #include "mcp/schema_rules.h"
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 /* --- Operands -------------------------------------------------------------------------------- */
 
@@ -103,7 +102,7 @@ static bool is_type_name(const json_t *value)
 	static const char *const types[] = {"string", "number", "integer", "boolean",
 	                                    "object", "array",  "null"};
 
-	for (size_t i = 0; i < COUNT(types); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(types); i++) {
 		if (json_is_str(value, types[i]))
 			return true;
 	}
@@ -191,7 +190,7 @@ static const char *keyword_name(size_t i)
 
 static bool reject_keyword(const char *name, char *reason)
 {
-	const char *nearest = spelling_nearest(name, keyword_name, COUNT(keywords));
+	const char *nearest = spelling_nearest(name, keyword_name, ARRAY_LEN(keywords));
 
 	if (strcmp(name, "patternProperties") == 0 || strcmp(name, "propertyNames") == 0)
 		return reject(reason,
@@ -213,9 +212,9 @@ static bool check_keyword(const json_t *schema, const char *name, json_t *operan
 {
 	const struct keyword *keyword = keywords;
 
-	while (keyword < keywords + COUNT(keywords) && strcmp(keyword->name, name) != 0)
+	while (keyword < keywords + ARRAY_LEN(keywords) && strcmp(keyword->name, name) != 0)
 		keyword++;
-	if (keyword == keywords + COUNT(keywords))
+	if (keyword == keywords + ARRAY_LEN(keywords))
 		return reject_keyword(name, reason);
 	if (!is_operand(operand, keyword->operand))
 		return reject(reason, "\"%s\" must be %s", name,

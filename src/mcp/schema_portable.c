@@ -8,13 +8,13 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "lib/base/utf8.h"
 #include "mcp/payload.h"
 
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
-#define DIGITS       "0123456789"
+#define DIGITS "0123456789"
 
 enum {
 	DEPTH_MAX = 64,
@@ -44,7 +44,7 @@ static long parse_property(const char **at)
 	static const char *const names[] = {"{L}",  "{Lu}", "{Ll}", "{M}", "{N}",
 	                                    "{Nd}", "{P}",  "{S}",  "{Z}"};
 
-	for (size_t i = 0; i < COUNT(names); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		if (text_starts_with(*at, names[i])) {
 			*at += strlen(names[i]);
 			return ATOM_CLASS;
@@ -134,9 +134,9 @@ static bool open_group(struct regex_parser *p)
 	static const char *const openers[] = {"?:", "?=", "?!", "?<=", "?<!"};
 	size_t i = 0;
 
-	while (*p->at == '?' && i < COUNT(openers) && !text_starts_with(p->at, openers[i]))
+	while (*p->at == '?' && i < ARRAY_LEN(openers) && !text_starts_with(p->at, openers[i]))
 		i++;
-	if (i == COUNT(openers) || p->depth == DEPTH_MAX)
+	if (i == ARRAY_LEN(openers) || p->depth == DEPTH_MAX)
 		return false;
 	p->at += *p->at == '?' ? strlen(openers[i]) : 0;
 	p->is_assertion[p->depth++] = i > 0;
@@ -246,7 +246,7 @@ static enum keyword_type keyword_type(const char *name)
 	         "formatExclusiveMaximum"),
 	};
 
-	for (size_t type = KEYWORD_SCHEMA; type < COUNT(names); type++) {
+	for (size_t type = KEYWORD_SCHEMA; type < ARRAY_LEN(names); type++) {
 		if (is_one_of(name, strlen(name), names[type]))
 			return (enum keyword_type)type;
 	}
@@ -476,7 +476,7 @@ static void plan_removal(struct pending_value *schema, const char *keyword)
 	if (schema->removals == NULL)
 		schema->removals = json_object();
 	(void)json_object_set_new(schema->removals, keyword, json_true());
-	for (size_t i = 0; i < COUNT(dependents); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(dependents); i++) {
 		if (strcmp(keyword, dependents[i][0]) == 0)
 			(void)json_object_set_new(schema->removals, dependents[i][1], json_true());
 	}

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/array.h"
+
 /* --- Keywords for any type ------------------------------------------------------------------- */
 
 static bool is_integral(const json_t *v)
@@ -602,6 +604,5 @@ static int compare_keyword(const void *keyword, const void *rule)
 
 const struct schema_rule *schema_rule_find(const char *keyword)
 {
-	return bsearch(keyword, rules, sizeof rules / sizeof rules[0], sizeof rules[0],
-	               compare_keyword);
+	return bsearch(keyword, rules, ARRAY_LEN(rules), sizeof rules[0], compare_keyword);
 }

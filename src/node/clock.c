@@ -3,6 +3,7 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "lib/base/array.h"
 #include "lib/os/clock.h"
 #include "node/node_internal.h"
 
@@ -38,7 +39,7 @@ uint64_t node_random(void *arg)
 	if (unused == 0) {
 		if (getrandom(values, sizeof values, 0) != (ssize_t)sizeof values)
 			abort();
-		unused = sizeof values / sizeof values[0];
+		unused = ARRAY_LEN(values);
 	}
 	value = values[--unused];
 	values[unused] = 0; /* it may become a secret */

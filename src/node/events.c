@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "node/metrics/node_metrics.h"
 #include "node/node_internal.h"
 #include "node/status/explain.h"
@@ -434,7 +435,7 @@ void node_on_core_event(void *arg, const struct core_event *ev)
 	};
 	struct node *n = arg;
 
-	assert(ev->type < sizeof handlers / sizeof handlers[0]);
+	assert(ev->type < ARRAY_LEN(handlers));
 	node_metrics_on_event(n, ev);
 	if (ev->type == CORE_EV_STATE || ev->type == CORE_EV_MEMBERSHIP)
 		n->keepers.check_due_us = 0;

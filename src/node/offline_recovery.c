@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "config/limits.h"
+#include "lib/base/array.h"
 #include "lib/base/text.h"
 #include "lib/os/atomic_file.h"
 #include "node/identity_file.h"
@@ -308,12 +309,12 @@ static enum status remove_staging(const char *data_dir)
 	char path[PATH_BYTES];
 	size_t i;
 
-	for (i = 0; i < sizeof dirs / sizeof dirs[0]; i++) {
+	for (i = 0; i < ARRAY_LEN(dirs); i++) {
 		join_path(data_dir, dirs[i], path);
 		if (log_copy_remove(path) != ST_OK)
 			return ST_IO;
 	}
-	for (i = 0; i < sizeof files / sizeof files[0]; i++) {
+	for (i = 0; i < ARRAY_LEN(files); i++) {
 		join_path(data_dir, files[i], path);
 		if (unlink(path) != 0 && errno != ENOENT)
 			return ST_IO;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/arguments.h"
@@ -107,7 +108,7 @@ static void check_process(const struct upstream_set *set, const struct upstream_
 	static const char *const needed[] = {"command", "args", "cwd", "sandbox"};
 	AUTO_ERROR_LIST exposure = {0};
 
-	for (size_t i = 0; i < sizeof needed / sizeof needed[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(needed); i++) {
 		if (error_list_concerns(errors, needed[i]))
 			return;
 	}

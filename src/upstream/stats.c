@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "mcp/catalog.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog/catalog.h"
@@ -43,7 +44,7 @@ static bool count_instances(const struct upstream *up, struct upstream_stats *st
 	bool any_ready = up->n_sleeping_ready > 0;
 
 	stats->processes = stats->clients = (unsigned)up->n_sleeping_ready;
-	for (size_t i = 0; i < sizeof queues / sizeof queues[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(queues); i++) {
 		QUEUE_EACH (const struct instance, inst, queues[i], schedule.tick_link) {
 			any_ready = any_ready || instance_is_ready(inst);
 			stats->processes += instance_is_running(inst);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/web/form.h"
 #include "mcp/server_url.h"
@@ -112,7 +113,7 @@ static const struct {
 
 void authorization_encode(struct buf *out, const struct authorization *request)
 {
-	for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
 		const char *text = (const char *)request + fields[i].offset;
 
 		buf_bytes(out, text, strlen(text) + 1);
@@ -122,7 +123,7 @@ void authorization_encode(struct buf *out, const struct authorization *request)
 bool authorization_decode(struct bytes_view bytes, struct authorization *ret)
 {
 	memset(ret, 0, sizeof *ret);
-	for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++) {
 		const size_t len = bytes.len == 0 ? 0 : strnlen((const char *)bytes.at, bytes.len);
 
 		if (len == bytes.len || len >= fields[i].size)

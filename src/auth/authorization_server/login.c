@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "auth/resource_server/settings.h"
+#include "lib/base/array.h"
 #include "lib/base/base64.h"
 
 enum { FORMAT = 1 };
@@ -17,7 +18,7 @@ void login_encode(const struct login *login, struct buf *out)
 	                             login->client_name, login->resource};
 
 	buf_u8(out, FORMAT);
-	for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		buf_bytes(out, texts[i], strlen(texts[i]) + 1);
 	buf_u32(out, (uint32_t)login->provider_token.len);
 	buf_bytes(out, login->provider_token.at, login->provider_token.len);
@@ -76,7 +77,7 @@ bool login_decode(struct bytes_view value, struct login *ret)
 
 	if (cursor_u8(&in, &format) != ST_OK || format != FORMAT)
 		return false;
-	for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
 		if (!read_text(&in, texts[i]))
 			return false;
 	}

@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/buf.h"
 #include "lib/base/spelling.h"
 #include "mcp/server_url.h"
@@ -40,7 +41,7 @@ static const struct option {
     {"shareDescriptions", BOOLEAN, OAUTH_CONNECTION, NULL},
 };
 
-enum { N_KNOWN = sizeof known / sizeof known[0] };
+enum { N_KNOWN = ARRAY_LEN(known) };
 
 static enum status reject(const struct oauth_options_parser *parser, const char *key,
                           const char *problem)

@@ -8,6 +8,7 @@
 #include <curl/curl.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "lib/web/form.h"
@@ -218,7 +219,7 @@ static void read_error(const struct oauth_request *request, unsigned http_status
 	char *description;
 	char what[64];
 
-	for (size_t i = 0; i < sizeof members / sizeof members[0] && text == NULL; i++)
+	for (size_t i = 0; i < ARRAY_LEN(members) && text == NULL; i++)
 		text = json_opt_str(document, members[i]);
 	description = redact(request, text);
 	(void)snprintf(what, sizeof what, "HTTP %u%s", http_status,

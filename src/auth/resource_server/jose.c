@@ -8,6 +8,7 @@
 #include <openssl/err.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 
@@ -38,7 +39,7 @@ const struct jose_algorithm *jose_find_algorithm(const char *name, size_t len)
 	    {"ES256", "P-256"}, {"ES384", "P-384"}, {"ES512", "P-521"},
 	};
 
-	for (size_t i = 0; i < sizeof algorithms / sizeof algorithms[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(algorithms); i++) {
 		if (strlen(algorithms[i].name) == len && memcmp(algorithms[i].name, name, len) == 0)
 			return &algorithms[i];
 	}
@@ -113,7 +114,7 @@ static void import_ec(const json_t *jwk, struct signature_key *key)
 	AUTO_BUF x = decode_parameter(jwk, "x");
 	AUTO_BUF y = decode_parameter(jwk, "y");
 
-	for (size_t i = 0; i < sizeof curves / sizeof curves[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(curves); i++) {
 		if (!is_text(json_object_get(jwk, "crv"), curves[i].name) || x.len == 0 ||
 		    y.len == 0 || x.len > curves[i].bytes || y.len > curves[i].bytes)
 			continue;

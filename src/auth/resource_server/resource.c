@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "auth/identity/user.h"
+#include "lib/base/array.h"
 #include "mcp/server_url.h"
 
 static const char sse_path[] = "/sse";
@@ -136,7 +137,7 @@ static void append_scopes(struct buf *b, const struct resource_server_settings *
 	const char *lists[] = {s->required_scopes, s->scopes, extra};
 	const char *before = open;
 
-	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
 		const char *at = lists[i];
 
 		for (size_t n; (n = oauth_list_next(&at)) > 0; at += n) {

@@ -7,6 +7,7 @@
 
 #include "auth/identity/allow_list.h"
 #include "auth/identity/user.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 
 /* Some providers send booleans as strings. */
@@ -99,7 +100,7 @@ bool oidc_claims_merge(json_t *claims, json_t *userinfo)
 	    json_object_get(claims, "email") != NULL && find_verification(claims) != NULL;
 
 	/* An address and its verification must come from the same source. */
-	for (size_t i = 0; i < sizeof email_claims / sizeof email_claims[0]; i++)
+	for (size_t i = 0; i < ARRAY_LEN(email_claims); i++)
 		(void)json_object_del(keep_own ? userinfo : claims, email_claims[i]);
 	return json_object_update_missing(claims, userinfo) == 0;
 }

@@ -6,6 +6,7 @@
 
 #include "auth/oauth_client/options.h"
 #include "auth/upstream_oauth/challenge.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "lib/base/url.h"
@@ -137,7 +138,7 @@ static void check_endpoints(struct discovery *discovery, json_t *metadata)
 	const char *authorization;
 
 	oauth_options_override_endpoints(discovery->options, metadata);
-	for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(members); i++) {
 		const char *url = json_opt_str(metadata, members[i]);
 
 		check_length(discovery, members[i], url);

@@ -8,6 +8,7 @@
 
 #include "auth/oauth_client/options.h"
 #include "auth/vault/keyring.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 
@@ -58,7 +59,7 @@ bool grant_row_decode(struct bytes_view value, struct grant_row *ret)
 	struct cursor in = cursor_of(value.at, value.len);
 	uint64_t numbers[5];
 
-	for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
 		if (cursor_u64(&in, &numbers[i]) != ST_OK)
 			return false;
 	}

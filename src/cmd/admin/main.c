@@ -21,6 +21,7 @@
 #include "cmd/admin/sync.h"
 #include "cmd/admin/timeline/timeline.h"
 #include "cmd/admin/upstreams.h"
+#include "lib/base/array.h"
 #include "lib/base/json.h"
 #include "node/cli/cli.h"
 #include "node/cli/help.h"
@@ -485,7 +486,7 @@ static struct cli_help pages = {
         "the node whose settings are in DIR/erlmcp.env.",
     .commands = commands,
     .exit_codes = exit_codes,
-    .n_exit_codes = sizeof exit_codes / sizeof exit_codes[0],
+    .n_exit_codes = ARRAY_LEN(exit_codes),
 };
 
 /* table may be NULL. */

@@ -16,6 +16,7 @@
 #include "gateway/revision/edits.h"
 #include "gateway/revision/store.h"
 #include "lib/base/arena.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/backup_check.h"
@@ -34,9 +35,9 @@ static bool discard_sign_ins(const struct cli *c, struct store *s)
 	static const struct table *const tables[] = {&logins_table, &browser_sessions_table,
 	                                             &grants_table};
 	const uint64_t index = store_index(s) + 1;
-	size_t rows[sizeof tables / sizeof tables[0]];
+	size_t rows[ARRAY_LEN(tables)];
 
-	for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
 		if (!offline_discard_table(c, s, tables[i], index, &rows[i]))
 			return false;
 	}
@@ -96,7 +97,7 @@ static bool check_data_dir_empty(const struct cli *c)
 		fix =
 		    "Move everything but homes out of it, and keep the directory itself. Also "
 		    "stop the other members and empty theirs, or they continue as the old cluster";
-	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
 		(void)snprintf(path, sizeof path, "%s/%s", data_dir, parts[i]);
 		if (stat(path, &info) != 0)
 			continue;

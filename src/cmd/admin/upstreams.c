@@ -5,6 +5,7 @@
 
 #include "cmd/admin/upstreams.h"
 #include "erlang/term/term.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/cli/cli.h"
@@ -98,7 +99,7 @@ static void print_pool(struct buf *b, const json_t *u)
 		return;
 	buf_printf(b, "      processes: %lld of %lld, %lld MiB", json_get_int(u, "processes"),
 	           json_get_int(pool, "processes_max"), json_get_int(pool, "memory_bytes") >> 20);
-	for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(counters); i++) {
 		if (json_get_int(pool, counters[i].key) > 0)
 			buf_printf(b, ", %lld %s", json_get_int(pool, counters[i].key),
 			           counters[i].label);
@@ -202,7 +203,7 @@ static void print_entry_counts(struct buf *b, const json_t *counts)
 {
 	static const char *const kinds[] = {"tools", "resources", "prompts"};
 
-	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
 		const long long n = json_get_int(counts, kinds[i]);
 
 		buf_printf(b, "%s %lld %.*s", i == 0 ? "" : ",", n,
@@ -268,7 +269,7 @@ static bool has_warning(const json_t *u)
 	static const char *const texts[] = {"last_denial", "list_error", "oauth_error",
 	                                    "shared_scratch"};
 
-	for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
 		if (json_get_str(u, texts[i])[0] != '\0')
 			return true;
 	}

@@ -18,6 +18,7 @@
 #include "erlang/dist/epmd.h"
 #include "erlang/epmd/daemon.h"
 #include "lib/base/address.h"
+#include "lib/base/array.h"
 #include "lib/base/buf.h"
 #include "lib/net/socket.h"
 
@@ -61,7 +62,7 @@ static const struct {
 /* Parse the option at argv[0]. Returns the number of arguments consumed, or 0 if it is invalid. */
 static int option_parse(struct options *o, int argc, char **argv)
 {
-	for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
 		if (strcmp(argv[0], flags[i].name) == 0) {
 			o->request = flags[i].request != 0 ? flags[i].request : o->request;
 			return 1;

@@ -3,6 +3,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "lib/base/array.h"
+
 enum {
 	NODES_MAX = 64,
 	NAMES_MAX = 256,
@@ -249,7 +251,7 @@ enum host_call_result erl_host_call(void *arg, uint32_t call, const char *module
 	enum host_call_result a;
 
 	(void)call;
-	for (size_t i = 0; i < sizeof functions / sizeof functions[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(functions); i++) {
 		if (functions[i].arity != n_args || strcmp(functions[i].module, module) != 0 ||
 		    strcmp(functions[i].function, function) != 0)
 			continue;

@@ -13,6 +13,7 @@
 #include "config/config.h"
 #include "erlang/eval/eval.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json.h"
 #include "node/cli/cli.h"
 #include "node/cli/settings_file.h"
@@ -177,7 +178,7 @@ static int parse_flag(struct erl_options *e, int argc, char **argv)
 
 	while (n < argc && argv[n][0] != '-' && argv[n][0] != '+')
 		n++;
-	for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
 		if (strcmp(flags[i].name, argv[0]) != 0)
 			continue;
 		if (flags[i].handler(e, argv + 1, n - 1))

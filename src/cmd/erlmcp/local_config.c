@@ -10,6 +10,7 @@
 
 #include "cmd/erlmcp/local_cluster.h"
 #include "lib/base/address.h"
+#include "lib/base/array.h"
 #include "node/cli/cli.h"
 
 enum {
@@ -143,8 +144,7 @@ static bool add_options(struct cli *c, const struct local_cluster_config *config
 	    {"--http-port", option_values.http},
 	    {"--mcp-servers-file", option_values.servers},
 	};
-	const size_t n_args =
-	    sizeof options / sizeof options[0][0] - (config->servers == NULL ? 2 : 0);
+	const size_t n_args = ARRAY_LEN(options)[0] - (config->servers == NULL ? 2 : 0);
 
 	if (c->n_options + n_args + 2 > CLI_OPTIONS_MAX)
 		return false;

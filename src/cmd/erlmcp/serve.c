@@ -17,6 +17,7 @@
 #include "cmd/erlmcp/upstream_command.h"
 #include "config/options.h"
 #include "lib/base/address.h"
+#include "lib/base/array.h"
 #include "lib/net/socket.h"
 #include "node/cli/cli.h"
 #include "node/cli/options.h"
@@ -249,7 +250,7 @@ static int check_options(const struct cli *c)
 	    "--data-dir",  "--dist-interface", "--dist-listen-min", "--dist-listen-max",
 	    "--epmd-port"};
 
-	for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(fixed); i++) {
 		if (!cli_has_option(c, fixed[i]))
 			continue;
 		(void)fprintf(stderr,

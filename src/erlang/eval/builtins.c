@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "lib/base/array.h"
+
 static const struct {
 	const char *module;
 	const struct builtin *functions;
@@ -12,7 +14,7 @@ static const struct {
 
 const struct builtin *builtin_find(const char *module, const char *function, size_t arity)
 {
-	for (size_t i = 0; i < sizeof tables / sizeof *tables; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
 		if (strcmp(tables[i].module, module) != 0)
 			continue;
 		for (const struct builtin *b = tables[i].functions; b->name != NULL; b++) {

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "erlang/eval/eval.h"
+#include "lib/base/array.h"
 
 enum { SCREEN_WIDTH = 80 };
 
@@ -84,7 +85,7 @@ static bool print_tagged(struct buf *b, size_t start, const struct term *reason)
 		print_badarity(b, term_element(reason, 1));
 		return true;
 	}
-	for (size_t i = 0; i < sizeof tagged_reasons / sizeof *tagged_reasons; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(tagged_reasons); i++) {
 		if (!term_is_atom(tag, tagged_reasons[i].tag))
 			continue;
 		buf_printf(b, "%s", tagged_reasons[i].text);
@@ -108,7 +109,7 @@ static void print_error(struct buf *b, size_t start, const struct eval_result *r
 			buf_printf(b, " (%s)", r->message);
 		return;
 	}
-	for (size_t i = 0; i < sizeof plain_reasons / sizeof *plain_reasons; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(plain_reasons); i++) {
 		if (term_is_atom(r->reason, plain_reasons[i].reason)) {
 			buf_printf(b, "%s", plain_reasons[i].text);
 			if (r->message != NULL)

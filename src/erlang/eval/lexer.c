@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "erlang/eval/limits.h"
+#include "lib/base/array.h"
 #include "lib/base/utf8.h"
 
 static const char *const keywords[] = {
@@ -345,7 +346,7 @@ static enum status scan_identifier(struct lexer *lx, bool variable, struct token
 	ret->kind = TOKEN_VAR;
 	if (variable)
 		return ST_OK;
-	for (size_t i = 0; i < sizeof keywords / sizeof *keywords; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(keywords); i++) {
 		if (strcmp(keywords[i], text) == 0) {
 			ret->kind = TOKEN_KEYWORD;
 			return ST_OK;
@@ -356,7 +357,7 @@ static enum status scan_identifier(struct lexer *lx, bool variable, struct token
 
 static enum status scan_punct(struct lexer *lx, struct token *ret)
 {
-	for (size_t i = 0; i < sizeof puncts / sizeof *puncts; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(puncts); i++) {
 		size_t len = strlen(puncts[i]);
 
 		if ((size_t)(lx->end - lx->pos) >= len && memcmp(lx->pos, puncts[i], len) == 0) {

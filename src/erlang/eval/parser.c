@@ -6,6 +6,7 @@
 
 #include "erlang/eval/limits.h"
 #include "erlang/eval/parser_core.h"
+#include "lib/base/array.h"
 
 /* NOLINTBEGIN(misc-no-recursion,bugprone-sizeof-expression): recursion is bounded by p->nesting;
  * arrays of pointers */
@@ -131,7 +132,7 @@ static bool at_unsupported_operator(const struct parser *p)
 {
 	static const char *const names[] = {"!", "<=", "band", "bnot", "bor", "bsl", "bsr", "bxor"};
 
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		if (parser_at(p, names[i]))
 			return true;
 	}
@@ -245,8 +246,7 @@ static const struct ast *parse_precedence(struct parser *p, enum precedence leve
 
 static const struct ast *parse_prefix(struct parser *p)
 {
-	const struct operator_def *row =
-	    find_operator(p, prefixes, sizeof prefixes / sizeof *prefixes);
+	const struct operator_def *row = find_operator(p, prefixes, ARRAY_LEN(prefixes));
 	struct ast_vec items = {0};
 	struct ast *x;
 
@@ -284,8 +284,7 @@ static const struct ast *parse_operators(struct parser *p, enum precedence level
 	const struct ast *left = parse_prefix(p);
 
 	while (left != NULL) {
-		const struct operator_def *row =
-		    find_operator(p, operators, sizeof operators / sizeof *operators);
+		const struct operator_def *row = find_operator(p, operators, ARRAY_LEN(operators));
 
 		if (row == NULL || row->level < level)
 			break;
@@ -293,7 +292,7 @@ static const struct ast *parse_operators(struct parser *p, enum precedence level
 		/* Comparisons are non-associative: a < b < c is a syntax error. */
 		if (row->assoc == ASSOC_NONE && left != NULL) {
 			const struct operator_def *next =
-			    find_operator(p, operators, sizeof operators / sizeof *operators);
+			    find_operator(p, operators, ARRAY_LEN(operators));
 
 			if (next != NULL && next->level == row->level)
 				return parser_unexpected(p);

@@ -9,6 +9,7 @@
 
 #include "erlang/term/integer.h"
 #include "erlang/term/repr.h"
+#include "lib/base/array.h"
 #include "lib/base/utf8.h"
 
 /* NOLINTBEGIN(misc-no-recursion): recursion is bounded by TERM_DEPTH_MAX */
@@ -71,7 +72,7 @@ static bool is_reserved(const char *text, size_t len)
 	    "not",   "of",   "or",      "orelse", "receive", "rem",  "try", "when", "xor",
 	};
 
-	for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
 		if (strlen(words[i]) == len && memcmp(words[i], text, len) == 0)
 			return true;
 	}

@@ -10,6 +10,7 @@
 #include "auth/identity/caller.h"
 #include "gateway/access/rule_fit.h"
 #include "gateway/access/rules.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/printable.h"
@@ -165,7 +166,7 @@ static void blank_values(void *arg, const struct subschema *at)
 	                                       "minimum", "maximum", "description"};
 
 	(void)arg;
-	for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(keywords); i++) {
 		if (json_object_get(at->schema, keywords[i]) != NULL)
 			(void)json_object_set_new(at->schema, keywords[i], json_null());
 	}

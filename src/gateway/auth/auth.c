@@ -15,6 +15,7 @@
 #include "gateway/core/config.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/array.h"
 #include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
@@ -51,7 +52,7 @@ static bool is_allowed_host(const struct gateway *gw, const struct http_text *ho
 
 	if (is_loopback(&name) || oauth_is_own_host(&gw->config, &name))
 		return true;
-	for (size_t i = 0; i < sizeof local_names / sizeof local_names[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(local_names); i++) {
 		if (http_text_iequals(&name, local_names[i]))
 			return true;
 	}
@@ -80,7 +81,7 @@ static bool is_private_host(const struct http_text *host)
 		return name.at[name.len - 1] != '.';
 	if (text[0] == '[' || text[strspn(text, "0123456789.")] == '\0')
 		return true;
-	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(patterns); i++) {
 		if (fnmatch(patterns[i], text, FNM_CASEFOLD) == 0)
 			return true;
 	}

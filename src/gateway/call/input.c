@@ -16,6 +16,7 @@
 #include "gateway/call/task.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "mcp/sse.h"
 
@@ -28,7 +29,7 @@ static bool client_supports(const struct gateway_call *call, const char *method)
 	             {"elicitation/create", CLIENT_CAP_ELICITATION},
 	             {"roots/list", CLIENT_CAP_ROOTS}};
 
-	for (size_t i = 0; i < sizeof needs / sizeof needs[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(needs); i++) {
 		if (strcmp(needs[i].method, method) == 0)
 			return (call->session.capabilities & needs[i].capability) != 0;
 	}

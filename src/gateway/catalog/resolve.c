@@ -17,6 +17,7 @@
 #include "gateway/frontend/frontend.h"
 #include "gateway/placement/instance_record.h"
 #include "gateway/placement/placement.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/quarantine.h"
 #include "mcp/params.h"
@@ -25,8 +26,6 @@
 #include "replication/replica/ipc.h"
 #include "upstream/catalog.h"
 #include "upstream/login.h"
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 /* --- Views ----------------------------------------------------------------------------------- */
 
@@ -286,9 +285,9 @@ static bool may_pass_through(const struct provider *upstream, const char *method
 	    "tasks/",           "roots/list",     "sampling/createMessage", "elicitation/create"};
 	static const char *const filtered[] = {"tool", "prompt", "resource", "skill", "completion"};
 
-	if (!mcp_method_is_plain(method) || starts_with_any(method, own, COUNT(own)))
+	if (!mcp_method_is_plain(method) || starts_with_any(method, own, ARRAY_LEN(own)))
 		return false;
-	return !starts_with_any(method, filtered, COUNT(filtered)) ||
+	return !starts_with_any(method, filtered, ARRAY_LEN(filtered)) ||
 	       !(upstream_has_filter(upstream, CATALOG_TOOL) ||
 	         upstream_has_filter(upstream, CATALOG_PROMPT) ||
 	         upstream_has_filter(upstream, CATALOG_RESOURCE));
@@ -301,7 +300,7 @@ static bool subscribes_to_events(const char *method)
 {
 	static const char *const subscribing[] = {"events/subscribe", "events/stream"};
 
-	return starts_with_any(method, subscribing, COUNT(subscribing));
+	return starts_with_any(method, subscribing, ARRAY_LEN(subscribing));
 }
 
 /* Return the kind of upstream entries that a method lists, or CATALOG_METHOD if none. */
@@ -312,7 +311,7 @@ static enum catalog_kind listed_kind(const char *method)
 	                                      [CATALOG_TEMPLATE] = "resources/templates/list",
 	                                      [CATALOG_PROMPT] = "prompts/list"};
 
-	for (size_t kind = 0; kind < COUNT(methods); kind++) {
+	for (size_t kind = 0; kind < ARRAY_LEN(methods); kind++) {
 		if (strcmp(methods[kind], method) == 0)
 			return (enum catalog_kind)kind;
 	}

@@ -6,6 +6,7 @@
 
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "mcp/capabilities.h"
 
@@ -15,7 +16,7 @@ unsigned mcp_log_level_parse(const char *name)
 	                                    "error", "critical", "alert",  "emergency"};
 	unsigned i = 0;
 
-	while (i < sizeof names / sizeof names[0] && strcmp(names[i], name) != 0)
+	while (i < ARRAY_LEN(names) && strcmp(names[i], name) != 0)
 		i++;
 	return i;
 }

@@ -8,6 +8,7 @@
 #include "gateway/frontend/internal.h"
 #include "gateway/frontend/router.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/os/loop_thread.h"
 
 /* --- Clients -------------------------------------------------------------------------------- */
@@ -195,7 +196,7 @@ static bool probe_starts_input(const uint8_t *input, size_t len)
 	                                     "HEAD /livez ", "GET /health ",  "HEAD /health ",
 	                                     "GET /metrics "};
 
-	for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(starts); i++) {
 		if (len >= strlen(starts[i]) && memcmp(input, starts[i], strlen(starts[i])) == 0)
 			return true;
 	}

@@ -5,6 +5,7 @@
 
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/internal.h"
+#include "lib/base/array.h"
 #include "lib/base/buf.h"
 
 static const char no_page[] = "There is no page at this address.";
@@ -65,7 +66,7 @@ static void send_method_not_allowed(struct frontend *f, uint64_t connection,
 	struct buf text = buf_with_limit(128);
 	size_t len = 0;
 
-	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		if (r->methods & 1U << i)
 			len += (size_t)snprintf(list + len, sizeof list - len, "%s%s",
 			                        len == 0 ? "" : ", ", names[i]);

@@ -8,6 +8,7 @@
 
 #include "auth/identity/caller.h"
 #include "gateway/access/rules.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/printable.h"
@@ -35,7 +36,7 @@ static const struct {
     {CATALOG_TEMPLATE, "template ", NULL},
 };
 
-enum { N_KINDS = sizeof kinds / sizeof kinds[0] };
+enum { N_KINDS = ARRAY_LEN(kinds) };
 
 /* The current or the proposed configuration. */
 struct side {

@@ -8,6 +8,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "gateway/revision/checks.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/printable.h"
@@ -48,7 +49,7 @@ static bool grants_some_kind(const json_t *rule)
 	static const char *const kinds[] = {"tools", "prompts", "resources"};
 	bool is_restricted = false;
 
-	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
 		const json_t *patterns = json_object_get(rule, kinds[i]);
 
 		if (json_array_size(patterns) > 0 && !json_has_str(patterns, "!*"))

@@ -7,6 +7,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "telemetry/audit/call_record.h"
 #include "telemetry/trace/tracer.h"
@@ -108,7 +109,7 @@ static const char *known_call_method(const char *method, const char *otherwise)
 	static const char *const methods[] = {"tools/call", "prompts/get", "resources/read",
 	                                      "completion/complete", "skills/get"};
 
-	for (size_t i = 0; method != NULL && i < sizeof methods / sizeof methods[0]; i++) {
+	for (size_t i = 0; method != NULL && i < ARRAY_LEN(methods); i++) {
 		if (strcmp(method, methods[i]) == 0)
 			return methods[i];
 	}

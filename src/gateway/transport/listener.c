@@ -13,6 +13,7 @@
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/response.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/net/limits.h"
 #include "mcp/selection.h"
@@ -332,7 +333,7 @@ static const struct {
     {"resources", "resourcesListChanged", "notifications/resources/list_changed"},
 };
 
-enum { LISTS = sizeof lists / sizeof lists[0], ALL_LISTS = (1U << LISTS) - 1 };
+enum { LISTS = ARRAY_LEN(lists), ALL_LISTS = (1U << LISTS) - 1 };
 
 /* Return the bit for a change's "list", or 0 if it names none of the above. */
 static unsigned list_bit(const char *list)
@@ -638,7 +639,7 @@ static void on_trimmed(struct state_write *write, enum status st, const struct s
  * than it takes to detect a dead client. */
 static void trim_delivered(struct change_listener *listener)
 {
-	enum { SCANS = sizeof listener->trim_through / sizeof listener->trim_through[0] };
+	enum { SCANS = ARRAY_LEN(listener->trim_through) };
 	uint64_t *through = listener->trim_through;
 	struct state_write *write = through[0] == 0 ? NULL : xcalloc(1, sizeof *write);
 

@@ -8,6 +8,7 @@
 #include "gateway/core/session.h"
 #include "gateway/revision/store.h"
 #include "gateway/telemetry/telemetry.h"
+#include "lib/base/array.h"
 
 struct input_source request_source(const struct mcp_request *request)
 {
@@ -74,7 +75,7 @@ void request_respond(struct mcp_request *request, struct http_response *http)
 void request_send_json(struct mcp_request *request, unsigned http_status,
                        const struct http_field *extra, struct bytes_view body)
 {
-	struct http_field fields[1 + sizeof request_default_headers / sizeof *extra];
+	struct http_field fields[1 + ARRAY_LEN(request_default_headers)];
 	struct http_response http = {.code = http_status,
 	                             .content_type = body.len > 0 ? "application/json" : NULL,
 	                             .headers = request_default_headers,

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/patterns.h"
 #include "lib/base/text.h"
 
@@ -99,7 +100,7 @@ static const char *parse_unquoted(struct env_parser *parser, const char *start)
 	if (has_comment)
 		return "a comment must be on its own line; move it, or quote a value that contains "
 		       "\" #\"";
-	for (size_t i = 0; i < sizeof unquoted_mistakes / sizeof unquoted_mistakes[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(unquoted_mistakes); i++) {
 		if (matches(parser->value, unquoted_mistakes[i].pattern))
 			return unquoted_mistakes[i].problem;
 	}

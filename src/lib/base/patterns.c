@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/array.h"
 #include "lib/base/user_name.h"
 #include "lib/base/utf8.h"
 
@@ -47,7 +48,7 @@ static bool is_space(uint32_t code)
 	                                     {0x2028, 0x2029}, {0x202f, 0x202f}, {0x205f, 0x2060},
 	                                     {0x3000, 0x3000}, {0xfeff, 0xfeff}};
 
-	for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(ranges); i++) {
 		if (code >= ranges[i][0] && code <= ranges[i][1])
 			return true;
 	}

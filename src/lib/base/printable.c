@@ -1,5 +1,6 @@
 #include "lib/base/printable.h"
 
+#include "lib/base/array.h"
 #include "lib/base/utf8.h"
 
 enum style { STYLE_TEXT, STYLE_ASCII, STYLE_JSON };
@@ -32,7 +33,7 @@ static bool is_invisible(uint32_t code)
 {
 	if (printable_is_control(code))
 		return true;
-	for (size_t i = 0; i < sizeof invisible_ranges / sizeof invisible_ranges[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(invisible_ranges); i++) {
 		if (code <= invisible_ranges[i].last)
 			return code >= invisible_ranges[i].first;
 	}

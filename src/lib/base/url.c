@@ -8,6 +8,7 @@
 
 #include <curl/curl.h>
 
+#include "lib/base/array.h"
 #include "lib/base/text.h"
 
 #define SEPARATOR "://"
@@ -136,7 +137,7 @@ static bool has_encoded_dot_segment(struct url_span path)
 	for (const char *slash = path.at; slash < end;) {
 		const struct url_span segment = span_until(slash + 1, end, "/");
 
-		for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
+		for (size_t i = 0; i < ARRAY_LEN(forms); i++) {
 			if (url_span_iequals(segment, forms[i], strlen(forms[i])))
 				return true;
 		}

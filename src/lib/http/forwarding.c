@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/address_range.h"
+#include "lib/base/array.h"
 
 enum { NAME_SIZE = 64 }; /* longer than the name of any forwarding header */
 
@@ -18,7 +19,7 @@ static bool lists_addresses(const struct http_text *name)
 	char text[NAME_SIZE];
 
 	(void)snprintf(text, sizeof text, "%.*s", (int)name->len, name->at);
-	for (size_t i = 0; i < sizeof patterns / sizeof patterns[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(patterns); i++) {
 		if (fnmatch(patterns[i], text, FNM_CASEFOLD) == 0)
 			return true;
 	}

@@ -9,6 +9,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/array.h"
+
 static_assert(HTTP_HEAD_MAX == 16 << 10 && HTTP_TARGET_MAX == 4 << 10 && HTTP_HEADERS_MAX == 64,
               "the error messages name these limits");
 
@@ -246,7 +248,7 @@ static enum http_request_method method_from_name(const char *name)
 	static const char *const names[] = {"GET", "HEAD", "POST", "DELETE", "OPTIONS"};
 	unsigned i;
 
-	for (i = 0; i < sizeof names / sizeof names[0]; i++) {
+	for (i = 0; i < ARRAY_LEN(names); i++) {
 		if (strcmp(names[i], name) == 0)
 			return (enum http_request_method)i;
 	}

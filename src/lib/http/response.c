@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/calendar.h"
 #include "lib/http/head.h"
 
@@ -43,7 +44,7 @@ const char *http_reason_phrase(unsigned code)
 	    {505, "HTTP Version Not Supported"},
 	};
 
-	for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(reasons); i++) {
 		if (reasons[i].code == code)
 			return reasons[i].phrase;
 	}

@@ -16,6 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "lib/base/input_source.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/clock.h"
@@ -533,11 +534,11 @@ static void install_handlers(void)
 
 	/* Faults stay unblocked for stack_trace_recover(). */
 	(void)sigfillset(&action.sa_mask);
-	for (size_t i = 0; i < sizeof fatal / sizeof fatal[0]; i++)
+	for (size_t i = 0; i < ARRAY_LEN(fatal); i++)
 		(void)sigdelset(&action.sa_mask, fatal[i]);
 	(void)sigaction(THREAD_STACK_SIGNAL, &action, NULL);
 	action.sa_sigaction = on_fatal_signal;
-	for (size_t i = 0; i < sizeof fatal / sizeof fatal[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(fatal); i++) {
 		if (sigaction(fatal[i], NULL, &previous) == 0 && previous.sa_handler == SIG_DFL)
 			(void)sigaction(fatal[i], &action, NULL);
 	}

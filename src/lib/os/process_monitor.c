@@ -14,6 +14,7 @@
 #include <uv.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/os/clock.h"
 #include "lib/os/descriptor_scan.h"
 #include "lib/os/path_io.h"
@@ -234,7 +235,7 @@ static void read_usage(struct entry *e, struct descriptor_scan *scan)
 		return;
 	}
 	e->private_memory = 0;
-	for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
 		e->private_memory += status_field(text, keys[i]) << 10;
 	e->shared_memory = status_field(text, "\nRssShmem:") << 10;
 	waits = status_field(text, "\nvoluntary_ctxt_switches:");

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/array.h"
+
 #define PRIVATE_TMP_MOUNT "*/systemd-private-*/tmp /tmp *"
 
 static const struct {
@@ -35,7 +37,7 @@ static bool has_mount(const char *pattern)
 
 const char *service_paths_find_obstacle(const char *path)
 {
-	for (size_t i = 0; i < sizeof obstacles / sizeof obstacles[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(obstacles); i++) {
 		if (fnmatch(obstacles[i].paths, path, FNM_EXTMATCH) == 0 &&
 		    has_mount(obstacles[i].mount))
 			return obstacles[i].reason;

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/os/clock.h"
 
 enum {
@@ -57,7 +58,7 @@ int thread_start(pthread_t *ret, void *(*run)(void *arg), void *arg)
 	*entry = (struct thread_entry){run, arg};
 	(void)pthread_attr_setstacksize(&attributes, STACK_BYTES);
 	(void)sigfillset(&blocked);
-	for (size_t i = 0; i < sizeof accepted / sizeof accepted[0]; i++)
+	for (size_t i = 0; i < ARRAY_LEN(accepted); i++)
 		(void)sigdelset(&blocked, accepted[i]);
 	(void)pthread_sigmask(SIG_SETMASK, &blocked, &saved);
 	error = pthread_create(ret, &attributes, run_with_signal_stack, entry);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_scan.h"
 #include "lib/base/json_text.h"
 #include "lib/base/queue.h"
@@ -175,7 +176,7 @@ static void notify_missed_changes(struct bridge *b, const struct request *listen
 	json_t *value;
 	size_t i;
 
-	for (i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+	for (i = 0; i < ARRAY_LEN(lists); i++) {
 		if (listen == NULL || json_get_bool(filter, lists[i].wanted))
 			send_change_notification(b, listen, lists[i].method, NULL);
 	}

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "node/api/host.h"
 
@@ -46,7 +47,7 @@ static enum metric_operation session_operation(const char *function)
 	    {"trim", OPERATION_STREAM},   {"close", OPERATION_STREAM},
 	};
 
-	for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(known); i++) {
 		if (strcmp(known[i].function, function) == 0)
 			return known[i].operation;
 	}
@@ -126,8 +127,7 @@ enum metric_outcome api_outcome(bool ok, const struct term *value)
 	/* Unwrap {Reason, Text}. */
 	if (reason != NULL && term_type(reason) == TERM_TUPLE && term_tuple_size(reason) == 2)
 		reason = term_element(reason, 0);
-	for (size_t i = 0; reason != NULL && i < sizeof reason_outcomes / sizeof reason_outcomes[0];
-	     i++) {
+	for (size_t i = 0; reason != NULL && i < ARRAY_LEN(reason_outcomes); i++) {
 		if (term_is_atom(reason, reason_outcomes[i].reason))
 			return reason_outcomes[i].outcome;
 	}

@@ -2,6 +2,7 @@
  * registry. */
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "node/api/api.h"
 #include "replication/store/store.h"
 
@@ -58,7 +59,7 @@ static const struct {
 
 static const char *check_argument(const char *name, size_t len, const struct term *t)
 {
-	for (size_t i = 0; i < sizeof argument_types / sizeof argument_types[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(argument_types); i++) {
 		if (strlen(argument_types[i].name) == len &&
 		    strncmp(argument_types[i].name, name, len) == 0)
 			return argument_types[i].matches(t) ? NULL : argument_types[i].expected;

@@ -6,6 +6,7 @@
  * created or deleted in between may be missed. */
 #include <stdio.h>
 
+#include "lib/base/array.h"
 #include "node/api/api_state.h"
 #include "node/api/functions.h"
 #include "node/api/host.h"
@@ -60,7 +61,7 @@ static const struct term *page_reply(const struct list_page *list, bool more)
 	const struct term *parts[] = {term_atom(a, "ok"), term_list(a, list->items, list->n),
 	                              more ? api_id_term(a, &list->last) : term_atom(a, "done")};
 
-	return term_tuple(a, parts, sizeof parts / sizeof parts[0]);
+	return term_tuple(a, parts, ARRAY_LEN(parts));
 }
 
 static const struct term *query_sessions(struct api_call *call, const struct store *store)

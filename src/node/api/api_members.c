@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "node/api/api.h"
 #include "node/api/functions.h"
 #include "node/api/host.h"
@@ -65,7 +66,7 @@ static const struct command_spec *find_command_spec(const struct api_entry *entr
 	while (strcmp(command_specs[i].function, entry->function) != 0 ||
 	       command_specs[i].arity != entry->arity) {
 		i++;
-		assert(i < sizeof command_specs / sizeof command_specs[0]);
+		assert(i < ARRAY_LEN(command_specs));
 	}
 	return &command_specs[i];
 }

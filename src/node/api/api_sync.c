@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "node/api/api.h"
 #include "node/api/api_state.h"
 #include "node/api/functions.h"
@@ -113,8 +114,7 @@ static const struct term *differing_keys_term(struct arena *a, const struct cons
 
 		session_id_format(&key->id, id);
 		api_map_add(&f, "node", term_atom(a, r->nodes[key->node].name));
-		put_atom(&f, "kind",
-		         key->kind < sizeof kinds / sizeof kinds[0] ? kinds[key->kind] : "unknown");
+		put_atom(&f, "kind", key->kind < ARRAY_LEN(kinds) ? kinds[key->kind] : "unknown");
 		api_map_add(&f, "id", text_term(a, id));
 		put_int(&f, "bucket", key->bucket);
 		put_atom(&f, "what", consistency_fault_name(key->fault));

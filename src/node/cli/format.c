@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
 #include "node/cli/terminal.h"
@@ -29,7 +30,7 @@ const char *format_disk_size(double bytes, char *ret, size_t cap)
 	static const char *const units[] = {"kB", "MB", "GB", "TB", "PB"};
 	size_t unit = 0;
 
-	for (bytes /= 1000; bytes >= 1000 && unit < sizeof units / sizeof units[0] - 1; unit++)
+	for (bytes /= 1000; bytes >= 1000 && unit < ARRAY_LEN(units) - 1; unit++)
 		bytes /= 1000;
 	(void)snprintf(ret, cap, bytes < 10 ? "%.1f %s" : "%.0f %s", bytes, units[unit]);
 	return ret;
@@ -70,7 +71,7 @@ const char *format_state_color(const char *state)
 	} colors[] = {{"serving", "32;1"}, {"degraded", "33;1"}, {"fenced", "31;1"},
 	              {"stopped", "31;1"}, {"stalled", "31;1"},  {"not storing", "31;1"}};
 
-	for (size_t i = 0; i < sizeof colors / sizeof colors[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(colors); i++) {
 		if (strcmp(state, colors[i].state) == 0)
 			return colors[i].code;
 	}

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/spelling.h"
 
 enum { WIDTH = 80, TEXT_COLUMN = 27, WORD_SIZE = 48 };
@@ -166,7 +167,7 @@ static const char *find_program(const char *word)
 	     "restore rollback secret secrets-key servers show timeline upstreams usage user"},
 	};
 
-	for (size_t i = 0; i < sizeof programs / sizeof programs[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(programs); i++) {
 		size_t len;
 
 		for (const char *at = programs[i].commands; (len = next_word(&at)) > 0; at += len) {

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "lib/base/array.h"
 #include "lib/base/calendar.h"
 #include "lib/os/clock.h"
 
@@ -19,7 +20,7 @@ static bool parse_relative_time(const char *text, int64_t *ret)
 
 	if (end == text || n < 0 || n > 100000000 || (*end != '\0' && end[1] != '\0'))
 		return false;
-	for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(units); i++) {
 		if (*end == units[i].unit) {
 			*ret = clock_ms(CLOCK_REALTIME) - n * units[i].ms;
 			return true;
@@ -37,7 +38,7 @@ static bool parse_absolute_time(const char *text, int64_t *ret)
 	                                      "%H:%M:%S",          "%H:%M"};
 	const time_t now = time(NULL);
 
-	for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(formats); i++) {
 		struct tm tm;
 		const char *end;
 

@@ -22,6 +22,7 @@
 #include "config/options.h"
 #include "config/settings.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/lockfile.h"
@@ -116,7 +117,7 @@ static json_t *describe_files(const struct cli *c)
 	                                    "HOME"};
 	json_t *files = json_pack("[o]", json_text(c->root));
 
-	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		const char *path = getenv(names[i]);
 
 		(void)json_array_append_new(files, json_text(path == NULL ? "" : path));
@@ -322,7 +323,7 @@ static bool check_restart(const struct cli *c, const json_t *record)
 	const json_t *started;
 	const char *name;
 
-	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
 		json_object_foreach (json_object_get(record, parts[i]), name, started) {
 			const json_t *current =
 			    json_object_get(json_object_get(own, parts[i]), name);

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "node/cli/format.h"
 
@@ -683,7 +684,7 @@ static bool is_error_code(const char *text, size_t offset)
 {
 	static const char *const labels[] = {"HTTP ", "status ", "signal "};
 
-	for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(labels); i++) {
 		const size_t len = strlen(labels[i]);
 
 		if (offset >= len && strncmp(text + offset - len, labels[i], len) == 0)

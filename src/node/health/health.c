@@ -1,5 +1,6 @@
 #include "node/health/health.h"
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "replication/cluster/remedies.h"
 #include "replication/store/store.h"
@@ -299,7 +300,7 @@ struct health health_evaluate(const struct health_inputs *v)
 {
 	struct health h = {.reason = "no_leader", .message = "", .remedy = ""};
 
-	for (size_t i = 0; i < sizeof health_rules / sizeof health_rules[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(health_rules); i++) {
 		if (!health_rules[i].matches(v))
 			continue;
 		h.ready = health_rules[i].ready;

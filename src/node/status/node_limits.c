@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <math.h>
 
+#include "lib/base/array.h"
 #include "node/node_internal.h"
 #include "replication/replica/requests.h"
 #include "replication/store/limits.h"
@@ -62,7 +63,7 @@ static void add_store_limits(const struct node *n, struct limit_list *l)
 	          count_rejections(n, RESULT_OBJECTS_LIMIT));
 	add_limit(l, "session_bytes", NAN, (double)u.limits.session_bytes,
 	          count_rejections(n, RESULT_SESSION_LIMIT));
-	for (size_t i = 0; i < sizeof per_object_limits / sizeof per_object_limits[0]; i++)
+	for (size_t i = 0; i < ARRAY_LEN(per_object_limits); i++)
 		add_limit(l, per_object_limits[i].name, NAN,
 		          per_object_limits[i].limit > 0 ? per_object_limits[i].limit
 		                                         : (double)u.limits.value_bytes,

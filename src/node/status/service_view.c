@@ -8,6 +8,7 @@
 #include "gateway/audit/gaps.h"
 #include "lib/base/alloc.h"
 #include "lib/base/arena.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "node/node_internal.h"
 
@@ -72,7 +73,7 @@ static json_t *parse_failure(const uint8_t *line, size_t len)
 	json_auto_t *record = json_loadb((const char *)line, len, 0, NULL);
 	json_t *copy = json_is_object(record) ? json_object() : NULL;
 
-	for (size_t i = 0; copy != NULL && i < sizeof fields / sizeof fields[0]; i++)
+	for (size_t i = 0; copy != NULL && i < ARRAY_LEN(fields); i++)
 		(void)json_object_set(copy, fields[i], json_object_get(record, fields[i]));
 	return copy;
 }

@@ -1,4 +1,5 @@
 /* Serves snapshot chunks, block by block, to members that fetch a snapshot from this node. */
+#include "lib/base/array.h"
 #include "replication/consensus/internal.h"
 
 #include <stdlib.h>
@@ -41,7 +42,7 @@ static const struct manifest *find_manifest_with_chunk(const struct consensus *c
 	const struct manifest *all[] = {c->snapshotter.latest, c->snapshotter.previous};
 	size_t i;
 
-	for (i = 0; i < sizeof all / sizeof all[0]; i++) {
+	for (i = 0; i < ARRAY_LEN(all); i++) {
 		if (all[i] != NULL &&
 		    all[i]->chunks[name->chunk].modified_index == name->modified_index &&
 		    all[i]->chunks[name->chunk].checksum == name->checksum)

@@ -2,6 +2,7 @@
  */
 #include <assert.h>
 
+#include "lib/base/array.h"
 #include "lib/base/fnv.h"
 #include "replication/consensus/dispute.h"
 #include "replication/consensus/internal.h"
@@ -50,7 +51,7 @@ static uint64_t state_hash(const struct consensus *c)
 	                          raft_transferee(r)};
 	uint64_t hash = FNV64_BASIS;
 
-	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+	for (size_t i = 0; i < ARRAY_LEN(words); i++)
 		hash = fnv64_step(hash, words[i]);
 	return hash;
 }

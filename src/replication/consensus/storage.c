@@ -13,6 +13,7 @@
 #include <raft.h>
 #include <raft/uv.h>
 
+#include "lib/base/array.h"
 #include "lib/base/text.h"
 #include "replication/consensus/aio_reaper.h"
 #include "replication/consensus/log_verify.h"
@@ -133,7 +134,7 @@ static void trace_cb(struct raft_tracer *tracer, int type, const void *data)
 	text = info->diagnostic.message;
 	if (text_starts_with(text, retry_segment))
 		check_segment_retry(s, text + strlen(retry_segment));
-	for (i = 0; i < sizeof failure_prefixes / sizeof failure_prefixes[0]; i++) {
+	for (i = 0; i < ARRAY_LEN(failure_prefixes); i++) {
 		if (!text_starts_with(text, failure_prefixes[i]))
 			continue;
 		atomic_store(&s->log.failed, true);

@@ -6,6 +6,7 @@
 
 #include <xxhash.h>
 
+#include "lib/base/array.h"
 #include "lib/base/principal.h"
 #include "replication/store/session.h"
 
@@ -41,7 +42,7 @@ static bool belongs_to_client(const struct object *o)
 	struct session_attrs a;
 
 	session_get_attrs(session_of_const(o), &a);
-	for (size_t i = 0; i < sizeof shared / sizeof shared[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(shared); i++) {
 		if (a.principal_len == strlen(shared[i]) &&
 		    memcmp(a.principal, shared[i], a.principal_len) == 0)
 			return true;

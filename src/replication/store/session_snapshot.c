@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "replication/store/blob.h"
 #include "replication/store/internal.h"
 
@@ -62,7 +63,7 @@ void session_encode(const struct object *o, struct gather_buf *d)
 	             session->principal_len;
 	uint32_t i;
 
-	for (i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+	for (i = 0; i < ARRAY_LEN(numbers); i++)
 		buf_u64(b, numbers[i]);
 	buf_u16(b, session->info_len);
 	buf_u8(b, session->protocol_len);

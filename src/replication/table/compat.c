@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "lib/base/array.h"
+
 const char *compat_key_prefix(const struct table *table)
 {
 	static const struct {
@@ -9,7 +11,7 @@ const char *compat_key_prefix(const struct table *table)
 		const char *prefix;
 	} known[] = {{"api_keys", "key/"}, {"blocked_users", "!"}, {"digest_secret", "secret"}};
 
-	for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(known); i++) {
 		if (strcmp(table->name, known[i].table) == 0)
 			return known[i].prefix;
 	}

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "lib/base/array.h"
 #include "replication/store/store.h"
 
 #define TABLE_DEFINITION(id, rows, bytes) \
@@ -16,7 +17,7 @@ size_t table_bytes_max(const struct table *table, uint32_t state_version)
 	} smaller[] = {
 	    {&logins_table, 20 << 20}, {&grants_table, 32 << 20}, {&revocations_table, 6 << 20}};
 
-	for (size_t i = 0; i < sizeof smaller / sizeof smaller[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(smaller); i++) {
 		if (table == smaller[i].table && state_version < STATE_VERSION_0_11)
 			return smaller[i].bytes_max;
 	}

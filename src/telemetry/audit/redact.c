@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_scan.h"
 #include "lib/base/text.h"
 #include "lib/base/url.h"
@@ -40,7 +41,7 @@ bool redact_is_secret_name(const char *name)
 	static const char *const words[] = {"token", "key",    "secret",    "pass",
 	                                    "auth",  "cookie", "credential"};
 
-	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
 		if (strcasestr(name, words[i]) != NULL)
 			return true;
 	}
@@ -109,7 +110,7 @@ bool redact_is_token(const char *word, size_t len)
 	    "ghr_",    "github_pat_", "glpat-", "sk-",  "sk_live_", "rk_live_",
 	    "xox",     "AKIA",        "ASIA",   "AIza", "ya29.",    "npm_"};
 
-	for (size_t i = 0; len >= TOKEN_MIN && i < sizeof prefixes / sizeof prefixes[0]; i++) {
+	for (size_t i = 0; len >= TOKEN_MIN && i < ARRAY_LEN(prefixes); i++) {
 		if (text_starts_with(word, prefixes[i]))
 			return true;
 	}

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "telemetry/metrics/metrics_view.h"
 #include "telemetry/metrics/metrics_write.h"
 
@@ -456,17 +457,17 @@ static const struct metric core_metrics[] = {
 /* clang-format on */
 
 const struct metric *metrics_table = core_metrics;
-size_t metrics_table_len = sizeof core_metrics / sizeof core_metrics[0];
+size_t metrics_table_len = ARRAY_LEN(core_metrics);
 
 void metrics_register(const struct metric *table)
 {
 	enum { REGISTERED_MAX = 128 };
-	static struct metric all[sizeof core_metrics / sizeof core_metrics[0] + REGISTERED_MAX];
+	static struct metric all[ARRAY_LEN(core_metrics) + REGISTERED_MAX];
 
 	memmove(all, metrics_table, metrics_table_len * sizeof all[0]);
 	metrics_table = all;
 	for (; table->name != NULL; table++) {
-		assert(metrics_table_len < sizeof all / sizeof all[0]);
+		assert(metrics_table_len < ARRAY_LEN(all));
 		all[metrics_table_len++] = *table;
 	}
 }

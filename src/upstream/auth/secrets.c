@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "auth/identity/signer.h"
+#include "lib/base/array.h"
 #include "lib/base/buf.h"
 #include "lib/base/text.h"
 #include "lib/base/url.h"
@@ -80,7 +81,7 @@ static bool add_secret(json_t **secrets, const char *text, size_t len, size_t le
 	}
 	ok = buf_status(&escaped) == ST_OK && add_form(secrets, text, len) &&
 	     add_form(secrets, escaped.base, escaped.len);
-	for (size_t i = 0; ok && i < sizeof kept / sizeof kept[0]; i++)
+	for (size_t i = 0; ok && i < ARRAY_LEN(kept); i++)
 		ok = add_encoded_form(secrets, text, len, kept[i]);
 	return ok;
 }
@@ -148,7 +149,7 @@ bool secrets_is_ordinary_text(const char *name, const char *value)
 	if (matches("@(secret|token)", name) || strlen(value) >= PATH_MAX ||
 	    strpbrk(value, "\r\n") != NULL)
 		return false;
-	for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(settings); i++) {
 		if (matches(settings[i].name, name) && matches(settings[i].value, value))
 			return true;
 	}

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "mcp/catalog_view.h"
 #include "mcp/selection.h"
@@ -72,7 +73,7 @@ static void find_unmatched(const struct catalog_source *source,
 	json_t *value;
 	size_t i;
 
-	for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
+	for (size_t k = 0; k < ARRAY_LEN(kinds); k++) {
 		json_array_foreach (selection_patterns(source->selection, kinds[k]), i, value) {
 			name = json_string_value(value);
 			if (!may_match(source, kinds[k], name) &&

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/fnv.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
@@ -92,7 +93,7 @@ static void normalize_entry(const struct upstream_config *config)
 			set_alias(config, key, key, value);
 	}
 	json_decref(command);
-	for (size_t i = 0; i < sizeof type_keys / sizeof type_keys[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(type_keys); i++) {
 		json_t *type = json_object_get(entry, type_keys[i]);
 
 		if (!json_is_string(type))
@@ -469,7 +470,7 @@ static void redact_errors(const struct upstream_config *config, struct error_lis
 	static const char *const keys[] = {"headers", "env", "discovery"};
 
 	for (size_t i = 0; i < errors->n; i++) {
-		for (size_t k = 0; k < sizeof keys / sizeof keys[0]; k++) {
+		for (size_t k = 0; k < ARRAY_LEN(keys); k++) {
 			json_t *object = json_object_get(config->entry, keys[k]);
 
 			redact_pasted_names(object, &errors->items[i].message);

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "lib/base/array.h"
+
 /* Zed writes "command" as an object. */
 static const struct entry_key command_keys[] = {
     {"path", KEY_CUSTOM, SECRECY_MIXED, EDIT_CREDENTIALS, FOR_ANY, NULL},
@@ -103,7 +105,7 @@ const struct entry_key entry_keys[] = {
     {0},
 };
 
-const size_t entry_key_count = sizeof entry_keys / sizeof entry_keys[0] - 1;
+const size_t entry_key_count = ARRAY_LEN(entry_keys) - 1;
 
 const struct entry_key *entry_key_find(const struct entry_key *table, const char *name)
 {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/secrets.h"
@@ -215,7 +216,7 @@ static bool has_untrusted_file(const struct upstream_config *config)
 	const char *path;
 	json_t *contents;
 
-	for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(groups); i++) {
 		json_object_foreach (groups[i], path, contents) {
 			json_auto_t *absolute = upstream_absolute_path(config->file, path);
 			const bool was_read =

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/http/head.h"
 #include "upstream/config/config.h"
@@ -60,7 +61,7 @@ static const char *find_objection(const json_t *entry, const char *name)
 
 	if (strchr(name, '*') != NULL)
 		return "patterns are not supported; list each header";
-	for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(refused); i++) {
 		if (fnmatch(refused[i].pattern, name, 0) == 0)
 			return refused[i].objection;
 	}

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/os/path_io.h"
@@ -187,7 +188,7 @@ static void list_unusable(const struct upstream_config *config, struct buf *ret)
 	const json_t *grant;
 	size_t i;
 
-	for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
+	for (size_t k = 0; k < ARRAY_LEN(kinds); k++) {
 		json_array_foreach (json_object_get(config->sandbox, kinds[k].key), i, grant) {
 			const char *path = json_string_value(grant);
 			const char *obstacle = find_obstacle(path, kinds[k].mode);
@@ -510,7 +511,7 @@ static const char *find_scratch_directory(const char *path)
 {
 	static const char *const directories[] = {"/dev/shm", "/run/shm", "/tmp", "/var/tmp"};
 
-	for (size_t i = 0; i < sizeof directories / sizeof directories[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(directories); i++) {
 		const size_t len = strlen(directories[i]);
 
 		if (is_within(path, directories[i], len) &&

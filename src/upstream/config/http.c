@@ -8,6 +8,7 @@
 
 #include "auth/oauth_client/options.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
 #include "mcp/headers.h"
@@ -27,7 +28,7 @@ static const char *find_url_key(const json_t *entry)
 {
 	static const char *const names[] = {"url", "serverUrl", "httpUrl"};
 
-	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		if (json_object_get(entry, names[i]) != NULL)
 			return names[i];
 	}
@@ -225,7 +226,7 @@ static void read_login(struct upstream_config *config, json_t *oauth, struct err
 		upstream_config_warn(
 		    config, UPSTREAM_LOG_WARNING, "oauth", NULL,
 		    "\"oauth\" must be an object, true or false; treating it as true");
-	for (size_t i = 0; i < sizeof need_issuer / sizeof need_issuer[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(need_issuer); i++) {
 		const bool is_parameter = strcmp(need_issuer[i], "client_assertion") == 0;
 		json_t *holder = is_parameter ? json_object_get(kept, "tokenParams") : kept;
 

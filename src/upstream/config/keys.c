@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
@@ -20,8 +21,6 @@
 #include "upstream/config/tool_sets.h"
 #include "upstream/core/options.h"
 #include "upstream/core/state.h"
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 enum { INSTRUCTIONS_MAX = 16 << 10 }; /* bytes */
 
@@ -113,7 +112,7 @@ static bool has_restrictive_word(const char *text)
 	    "sandbox", "roots",   "hide",      "hidden",    "restrict",  "forbid",
 	    "permit",  "banned",  "guardrail", "rbac"};
 
-	for (size_t i = 0; i < COUNT(words); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
 		if (strcasestr(text, words[i]) != NULL)
 			return true;
 	}
@@ -359,7 +358,7 @@ static bool is_global_filter(const char *name, const json_t *value)
 		     (entry_keys[i].type == KEY_DENY_LIST && json_array_size(value) > 0)))
 			return true;
 	}
-	for (size_t i = 0; i < COUNT(client_filters); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(client_filters); i++) {
 		const struct client_filter *filter = &client_filters[i];
 		const json_t *list = filter_list(filter, name, value);
 
@@ -395,7 +394,7 @@ const char *upstream_config_find_excluder(json_t *file, const char *server)
 	json_t *value;
 
 	json_object_foreach (file, name, value) {
-		for (size_t i = 0; i < COUNT(client_filters); i++) {
+		for (size_t i = 0; i < ARRAY_LEN(client_filters); i++) {
 			const struct client_filter *filter = &client_filters[i];
 
 			if (filter->names_servers &&
@@ -408,7 +407,7 @@ const char *upstream_config_find_excluder(json_t *file, const char *server)
 
 bool upstream_config_is_server_list(const char *name, const char *member)
 {
-	for (size_t i = 0; i < COUNT(client_filters); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(client_filters); i++) {
 		const struct client_filter *filter = &client_filters[i];
 
 		if (filter->names_servers && is_same_key(name, filter->key) &&
@@ -423,7 +422,7 @@ bool upstream_config_is_server_list(const char *name, const char *member)
  * nested "context_servers". */
 static bool is_nested_global_filter(const char *name, const json_t *value)
 {
-	for (size_t i = 0; i < COUNT(client_filters); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(client_filters); i++) {
 		if (json_array_size(filter_list(&client_filters[i], name, value)) > 0)
 			return true;
 	}

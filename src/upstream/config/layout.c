@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/spelling.h"
 #include "upstream/config/keys.h"
@@ -22,7 +23,7 @@ static const struct {
     {NULL, "mcp.servers", "\"mcp.servers\""},
 };
 
-enum { LAYOUT_COUNT = sizeof layouts / sizeof layouts[0] };
+enum { LAYOUT_COUNT = ARRAY_LEN(layouts) };
 
 static json_t *layout_value(const json_t *file, size_t i)
 {

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/buf.h"
 #include "lib/base/json_text.h"
 #include "mcp/payload.h"
@@ -67,7 +68,7 @@ static enum content content_of(json_t *schema, const char *keyword)
 {
 	if (strcmp(keyword, "enum") == 0 && has_enum_labels(schema))
 		return CONTENT_DATA;
-	for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(keywords); i++) {
 		if (strcmp(keyword, keywords[i].name) == 0)
 			return keywords[i].content;
 	}

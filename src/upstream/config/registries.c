@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/url.h"
 #include "lib/os/path_io.h"
 #include "lib/os/text_file.h"
@@ -188,7 +189,7 @@ enum status registries_inherit(struct upstream_config *config, char *reason)
 	if (config->argv[0] == NULL ||
 	    fnmatch(PACKAGE_MANAGERS, config->argv[0], FNM_EXTMATCH) != 0)
 		return ST_OK;
-	for (size_t i = 0; st == ST_OK && i < sizeof languages / sizeof languages[0]; i++) {
+	for (size_t i = 0; st == ST_OK && i < ARRAY_LEN(languages); i++) {
 		const bool inherits = !chooses_registry(config, &languages[i]);
 
 		for (char **variable = environ; st == ST_OK && *variable != NULL; variable++) {

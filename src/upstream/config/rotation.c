@@ -20,6 +20,7 @@
 #include <strings.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
 #include "lib/os/path_io.h"
@@ -56,7 +57,7 @@ json_t *rotation_common_contents(const struct upstream_config *config)
 	const char *path;
 	json_t *contents;
 
-	for (size_t i = 0; i < sizeof groups / sizeof groups[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(groups); i++) {
 		json_object_foreach (groups[i], path, contents) {
 			const bool is_missing = json_is_array(contents);
 

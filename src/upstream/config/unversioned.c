@@ -4,6 +4,8 @@
 #include <regex.h>
 #include <string.h>
 
+#include "lib/base/array.h"
+
 #define NAME "[A-Za-z0-9][A-Za-z0-9._-]*"
 
 /* The command line of a family of launchers. Options are patterns for fnmatch(). */
@@ -114,6 +116,6 @@ void command_remove_versions(json_t *words)
 	while (
 	    matches(json_string_value(json_array_get(words, at)), "@(?(*/)@(env|sudo)|[A-Z]*=*)"))
 		at++;
-	for (size_t i = 0; i < sizeof launchers / sizeof launchers[0]; i++)
+	for (size_t i = 0; i < ARRAY_LEN(launchers); i++)
 		apply_launcher(&launchers[i], words, at);
 }

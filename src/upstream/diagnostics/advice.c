@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "upstream/config/config.h"
 #include "upstream/config/grants.h"
 #include "upstream/sandbox/sandbox.h"
@@ -163,7 +164,7 @@ bool advice_find(const struct advice_evidence *evidence, char *ret, size_t cap)
 		       explain_path(evidence, ret, cap);
 	if (explain_chromium(evidence->config, text, ret, cap))
 		return true;
-	for (size_t i = 0; i < sizeof symptoms / sizeof symptoms[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(symptoms); i++) {
 		if ((evidence->is_installed || !symptoms[i].needs_installation) &&
 		    strstr(text, symptoms[i].text) != NULL) {
 			(void)snprintf(ret, cap, "%s", symptoms[i].advice);

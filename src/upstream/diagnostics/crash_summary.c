@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/text.h"
 #include "upstream/sandbox/sandbox.h"
 
@@ -57,7 +58,7 @@ static bool is_complaint(const char *line)
 	                                    "can't",     "unable",  "denied",  "missing",
 	                                    "not found", "no such", "invalid", "not set"};
 
-	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
 		if (strcasestr(line, words[i]) != NULL)
 			return true;
 	}

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "mcp/catalog.h"
 #include "mcp/definition.h"
@@ -96,7 +97,7 @@ void pinning_record_lists(struct instance *inst, const struct list_set *lists,
 		return;
 	if (*digests == NULL)
 		*digests = json_object();
-	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
 		const char *key = catalog_kind_name(kinds[i]);
 		const struct list *list = &lists->kinds[kinds[i]];
 

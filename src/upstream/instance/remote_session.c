@@ -17,6 +17,7 @@
 #include <openssl/evp.h>
 
 #include "auth/vault/keyring.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "mcp/client/client.h"
@@ -242,7 +243,7 @@ static bool user_is_due(const struct instance *inst)
 
 	if (current == recorded || !queue_empty(&inst->calls))
 		return false;
-	for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(members); i++) {
 		const json_t *was = json_object_get(recorded, members[i]);
 		const json_t *is = json_object_get(current, members[i]);
 
@@ -365,7 +366,7 @@ bool remote_session_on_ready(struct instance *inst, const json_t *result)
 		return false;
 	}
 	replace(&remote->capabilities, json_object());
-	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
 		if (json_object_get(json_object_get(result, "capabilities"), lists[i]) != NULL)
 			(void)json_object_set_new(remote->capabilities, lists[i], json_object());
 	}

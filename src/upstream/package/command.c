@@ -6,6 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/array.h"
+
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
 enum option_kind {
@@ -91,7 +93,7 @@ static bool parse_npm_requirement(struct package_command *command)
 
 static const struct known_option *find_option(enum package_manager manager, const char *word)
 {
-	for (size_t i = 0; i < sizeof known_options / sizeof known_options[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(known_options); i++) {
 		if (known_options[i].manager == manager &&
 		    is_named(word, strcspn(word, "="), known_options[i].name))
 			return &known_options[i];

@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "lib/base/text.h"
 #include "upstream/package/contents.h"
 #include "upstream/sandbox/sandbox.h"
@@ -143,7 +144,7 @@ static void discard_installer_files(const char *directory)
 
 	if (getcwd(root, sizeof root) == NULL || mkdir(DISCARDED, S_IRWXU) != 0)
 		fail("write", directory);
-	for (size_t i = 0; i < sizeof installer_files / sizeof installer_files[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(installer_files); i++) {
 		char path[2 * PATH_MAX];
 		char real[PATH_MAX];
 		char to[64];

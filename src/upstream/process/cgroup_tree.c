@@ -15,6 +15,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "lib/base/text.h"
 #include "lib/os/host_limits.h"
 #include "lib/os/thread.h"
@@ -133,7 +134,7 @@ static bool has_controllers(const char *dir)
 	static const char *const files[] = {"memory.max", "pids.max", "cpu.weight"};
 	char path[PATH_MAX];
 
-	for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(files); i++) {
 		(void)snprintf(path, sizeof path, "%s/%s", dir, files[i]);
 		if (access(path, F_OK) != 0)
 			return false;

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/principal.h"
 #include "lib/base/text.h"
@@ -105,7 +106,7 @@ static void begin_policy(struct buf *policy, const struct upstream_set *set)
 	                                   "UBSAN_OPTIONS"};
 
 	buf_init(policy, SIZE_MAX);
-	for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(kept); i++) {
 		if (getenv(kept[i]) == NULL)
 			continue;
 		buf_printf(policy, "%s=%s", kept[i], getenv(kept[i]));
@@ -354,7 +355,7 @@ static bool is_inherited_location(const struct upstream *up, const char *variabl
 {
 	static const char *const names[] = {"HOME", "TMPDIR", "XDG_CACHE_HOME"};
 
-	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		const size_t len = strlen(names[i]);
 
 		if (strncmp(variable, names[i], len) == 0 && variable[len] == '=')

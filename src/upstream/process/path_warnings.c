@@ -9,6 +9,7 @@
 #include <sys/vfs.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "lib/os/path_io.h"
@@ -262,7 +263,7 @@ static int check_local_storage(const char *path, int option, struct buf *b)
 		if (errno != ENOENT || !go_up(existing))
 			return errno;
 	}
-	for (size_t i = 0; i < sizeof shared_file_systems / sizeof shared_file_systems[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(shared_file_systems); i++) {
 		if ((uint32_t)mount.f_type == shared_file_systems[i])
 			return EREMOTE;
 	}

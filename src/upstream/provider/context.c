@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "mcp/protocol.h"
 
@@ -51,7 +52,7 @@ static const char *constant_method_name(const char *method)
 	static const char *const known[] = {"tools/call", "prompts/get", "resources/read",
 	                                    "completion/complete", "skills/get"};
 
-	for (size_t i = 0; method != NULL && i < sizeof known / sizeof known[0]; i++) {
+	for (size_t i = 0; method != NULL && i < ARRAY_LEN(known); i++) {
 		if (strcmp(method, known[i]) == 0)
 			return known[i];
 	}

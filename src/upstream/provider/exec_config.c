@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/spelling.h"
 #include "mcp/definition.h"
@@ -42,13 +43,12 @@ static void parse_env(struct exec_entry *p, json_t *env, struct error_list *erro
 	size_t n = 0;
 	ERRORS_IN_MEMBER(errors, "env");
 
-	if (env != NULL &&
-	    (!json_is_object(env) ||
-	     json_object_size(env) > EXEC_ARGS_MAX - sizeof inherited / sizeof inherited[0])) {
+	if (env != NULL && (!json_is_object(env) ||
+	                    json_object_size(env) > EXEC_ARGS_MAX - ARRAY_LEN(inherited))) {
 		error_add(errors, NULL, "env must be an object with at most 57 variables");
 		return;
 	}
-	for (size_t i = 0; i < sizeof inherited / sizeof inherited[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(inherited); i++) {
 		if (getenv(inherited[i]) != NULL && json_object_get(env, inherited[i]) == NULL)
 			p->env[n++] = format_env_var(inherited[i], getenv(inherited[i]));
 	}
@@ -133,7 +133,7 @@ static struct exec_entry *parse_entry(struct exec_provider *provider, json_t *en
 /* Keys that configure the command. All other keys are published to clients. */
 static const char *const private_keys[] = {"command", "env",         "timeout", "memory", "asks",
                                            "text",    "completions", "needs",   "later"};
-enum { PRIVATE_KEYS = sizeof private_keys / sizeof private_keys[0] };
+enum { PRIVATE_KEYS = ARRAY_LEN(private_keys) };
 
 static const char *private_key_name(size_t i)
 {
@@ -242,7 +242,7 @@ void exec_provider_add(struct exec_provider *p, json_t *file, struct catalog *ca
 	json_t *entry;
 
 	(void)json_array_append_new(p->files, file);
-	for (size_t i = 0; i < sizeof sections / sizeof sections[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(sections); i++) {
 		json_object_foreach (json_object_get(file, sections[i].name), name, entry) {
 			AUTO_ERROR_LIST found = {0};
 			ERRORS_IN_MEMBER(errors, sections[i].name);
@@ -257,7 +257,7 @@ void exec_provider_add(struct exec_provider *p, json_t *file, struct catalog *ca
 
 static bool is_valid_section(const char *key, const json_t *section)
 {
-	for (size_t i = 0; i < sizeof sections / sizeof sections[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(sections); i++) {
 		if (strcmp(key, sections[i].name) == 0)
 			return json_is_object(section);
 	}

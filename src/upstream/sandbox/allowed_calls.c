@@ -23,6 +23,8 @@
 
 #include <seccomp.h>
 
+#include "lib/base/array.h"
+
 /* clang-format off */
 const int allowed_calls[] = {
 	/* Descriptors that the process already has. It shares no pipe with the node (relay.h).
@@ -113,4 +115,4 @@ const int allowed_calls[] = {
 };
 /* clang-format on */
 
-const size_t n_allowed_calls = sizeof allowed_calls / sizeof allowed_calls[0];
+const size_t n_allowed_calls = ARRAY_LEN(allowed_calls);

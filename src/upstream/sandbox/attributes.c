@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include <utime.h>
 
+#include "lib/base/array.h"
 #include "upstream/sandbox/sandbox.h"
 
 enum change { MODE, OWNER, TIMES_S, TIMES_US, TIMES_NS };
@@ -43,7 +44,7 @@ static const struct signature signatures[] = {
 
 static const struct signature *find_signature(int call)
 {
-	for (size_t i = 0; i < sizeof signatures / sizeof signatures[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(signatures); i++) {
 		if (signatures[i].call == call)
 			return &signatures[i];
 	}

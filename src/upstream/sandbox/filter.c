@@ -22,12 +22,11 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "upstream/sandbox/allowed_calls.h"
 #include "upstream/sandbox/datagrams.h"
 #include "upstream/sandbox/internal.h"
 #include "upstream/sandbox/ports.h"
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 /* Values that are newer than the headers of Debian 12. */
 enum { FILTER_WAIT_KILLABLE = 1 << 5 };
@@ -113,7 +112,7 @@ static void deny_value(scmp_filter_ctx filter, int call, unsigned argument, int 
  * 3 it also ignores truncation, for which a read-only open() is enough. */
 static void restrict_files(scmp_filter_ctx filter, unsigned abi)
 {
-	for (size_t i = 0; i < COUNT(open_flags); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(open_flags); i++) {
 		deny_masked(filter, open_flags[i], O_ACCMODE, O_ACCMODE);
 		if (abi < SANDBOX_ABI_TRUNCATE)
 			deny_masked(filter, open_flags[i], O_ACCMODE | O_TRUNC, O_RDONLY | O_TRUNC);
@@ -144,12 +143,12 @@ static void deny_unreadable_programs(scmp_filter_ctx filter)
 	    {SCMP_SYS(creat), 1}, {SCMP_SYS(mknod), 1}, {SCMP_SYS(mknodat), 2}};
 	static const uint32_t creating_flags[] = {O_CREAT, O_TMPFILE};
 
-	for (size_t i = 0; i < COUNT(modes); i++)
+	for (size_t i = 0; i < ARRAY_LEN(modes); i++)
 		deny_masked(filter, modes[i], OWNER_BITS, S_IXUSR);
-	for (size_t i = 0; i < COUNT(open_flags); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(open_flags); i++) {
 		const unsigned flags = open_flags[i].argument;
 
-		for (size_t k = 0; k < COUNT(creating_flags); k++)
+		for (size_t k = 0; k < ARRAY_LEN(creating_flags); k++)
 			fail_if_both(filter, open_flags[i].call, EPERM,
 			             SCMP_CMP(flags, SCMP_CMP_MASKED_EQ, creating_flags[k],
 			                      creating_flags[k]),
@@ -160,9 +159,9 @@ static void deny_unreadable_programs(scmp_filter_ctx filter)
 
 static void restrict_attributes(scmp_filter_ctx filter)
 {
-	for (size_t i = 0; i < COUNT(attribute_calls); i++)
+	for (size_t i = 0; i < ARRAY_LEN(attribute_calls); i++)
 		deny(filter, attribute_calls[i], ENOTSUP);
-	for (size_t i = 0; i < COUNT(attribute_ioctls); i++)
+	for (size_t i = 0; i < ARRAY_LEN(attribute_ioctls); i++)
 		deny_value(filter, SCMP_SYS(ioctl), 1, (int)attribute_ioctls[i]);
 }
 
@@ -175,7 +174,7 @@ static void protect_readable_files(scmp_filter_ctx filter)
 
 	deny_value(filter, SCMP_SYS(fcntl), 1, F_SETLEASE);
 	deny_value(filter, SCMP_SYS(fcntl), 1, SET_DELEGATION);
-	for (size_t i = 0; i < COUNT(ioctl_types); i++)
+	for (size_t i = 0; i < ARRAY_LEN(ioctl_types); i++)
 		check(seccomp_rule_add(
 		    filter, SCMP_ACT_ERRNO(EOPNOTSUPP), SCMP_SYS(ioctl), 1,
 		    SCMP_CMP(1, SCMP_CMP_MASKED_EQ, IOCTL_TYPE_MASK, ioctl_types[i])));
@@ -187,11 +186,11 @@ static void restrict_sockets(scmp_filter_ctx filter)
 	enum { TYPE_MASK = 0xf };
 	const struct call_argument pair_type = {SCMP_SYS(socketpair), 1};
 
-	for (size_t i = 0; i < COUNT(send_flags); i++)
+	for (size_t i = 0; i < ARRAY_LEN(send_flags); i++)
 		check(seccomp_rule_add(filter, SCMP_ACT_ERRNO(EOPNOTSUPP), send_flags[i].call, 1,
 		                       SCMP_CMP(send_flags[i].argument, SCMP_CMP_MASKED_EQ,
 		                                MSG_FASTOPEN, MSG_FASTOPEN)));
-	for (size_t i = 0; i < COUNT(socket_options); i++)
+	for (size_t i = 0; i < ARRAY_LEN(socket_options); i++)
 		fail_if_both(filter, SCMP_SYS(setsockopt), socket_options[i].error,
 		             int_equals(1, socket_options[i].level),
 		             int_equals(2, socket_options[i].name));
@@ -260,7 +259,7 @@ static void deny_preallocation(scmp_filter_ctx filter)
 	static const int requests[] = {0x40305828, 0x4030582a, 0x40305839};
 
 	deny(filter, SCMP_SYS(fallocate), EOPNOTSUPP);
-	for (size_t i = 0; i < COUNT(requests); i++)
+	for (size_t i = 0; i < ARRAY_LEN(requests); i++)
 		deny_value(filter, SCMP_SYS(ioctl), 1, requests[i]);
 }
 
@@ -269,7 +268,7 @@ static void deny_preallocation(scmp_filter_ctx filter)
  * succeed without effect. The supervisor does the same for other threads of the sandbox. */
 static void ignore_scheduling(scmp_filter_ctx filter)
 {
-	for (size_t i = 0; i < COUNT(scheduling_targets); i++)
+	for (size_t i = 0; i < ARRAY_LEN(scheduling_targets); i++)
 		check(seccomp_rule_add(filter, SCMP_ACT_ERRNO(0), scheduling_targets[i].call, 1,
 		                       int_equals(scheduling_targets[i].argument, 0)));
 }
@@ -280,10 +279,10 @@ void filter_load(unsigned abi)
 	                                                  {2, SCMP_CMP_NE, 0, 0}};
 	scmp_filter_ctx filter = create_filter(SCMP_ACT_ALLOW);
 
-	for (size_t i = 0; i < COUNT(splicing_calls); i++)
+	for (size_t i = 0; i < ARRAY_LEN(splicing_calls); i++)
 		deny(filter, splicing_calls[i], EINVAL);
 	check(seccomp_rule_add_array(filter, SCMP_ACT_ERRNO(EPERM), SCMP_SYS(prlimit64),
-	                             COUNT(sets_foreign_limit), sets_foreign_limit));
+	                             ARRAY_LEN(sets_foreign_limit), sets_foreign_limit));
 	ignore_scheduling(filter);
 	deny_value(filter, SCMP_SYS(ioctl), 1, TIOCSTI);
 	restrict_files(filter, abi);
@@ -335,9 +334,9 @@ int filter_load_supervised(unsigned abi)
 
 	for (size_t i = 0; i < n_allowed_calls; i++)
 		check(seccomp_rule_add(filter, SCMP_ACT_ALLOW, allowed_calls[i], 0));
-	for (size_t i = 0; i < COUNT(signal_calls) && abi >= SANDBOX_ABI_SCOPES; i++)
+	for (size_t i = 0; i < ARRAY_LEN(signal_calls) && abi >= SANDBOX_ABI_SCOPES; i++)
 		check(seccomp_rule_add(filter, SCMP_ACT_ALLOW, signal_calls[i], 0));
-	for (size_t i = 0; i < COUNT(sending_calls); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(sending_calls); i++) {
 		allow_if(filter, sending_calls[i], SCMP_CMP(0, SCMP_CMP_LT, DATAGRAM_FD_FIRST, 0));
 		allow_if(filter, sending_calls[i],
 		         SCMP_CMP(0, SCMP_CMP_GE, DATAGRAM_FD_FIRST + DATAGRAM_FD_COUNT, 0));

@@ -13,6 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "lib/base/text.h"
 #include "upstream/sandbox/deletion.h"
 #include "upstream/sandbox/package_home.h"
@@ -45,7 +46,7 @@ static const char *const caches[] = {
     "go/pkg/mod",
 };
 
-enum { CACHES = sizeof caches / sizeof caches[0] };
+enum { CACHES = ARRAY_LEN(caches) };
 
 /* ret is "" if the path is too long, which no system call accepts. */
 static char *join(const char *directory, const char *name, char ret[PATH_MAX])

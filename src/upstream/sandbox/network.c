@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/url.h"
 
 enum { TEXT_MAX = 128 };
@@ -217,7 +218,7 @@ static bool is_exact(const struct network_rule *rule)
 
 static bool is_restricted(const union address *to)
 {
-	for (size_t i = 0; i < sizeof restricted_ranges / sizeof restricted_ranges[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(restricted_ranges); i++) {
 		struct network_rule rule;
 
 		if (!network_rule_parse(restricted_ranges[i], &rule) || rule_matches(&rule, to))

@@ -16,6 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "upstream/sandbox/cluster_file.h"
 #include "upstream/sandbox/internal.h"
 
@@ -145,7 +146,7 @@ static const struct {
                {"connect to a loopback port", connect_port},
                {"connect to a cluster port", connect_cluster_port}};
 
-enum { N_ATTACKS = sizeof attacks / sizeof attacks[0] };
+enum { N_ATTACKS = ARRAY_LEN(attacks) };
 
 void sandbox_probe_main(void)
 {
@@ -331,7 +332,7 @@ enum sandbox_probe_result sandbox_probe_run(unsigned abi, char ret_text[SANDBOX_
 	listeners[3] =
 	    open_listener(AF_UNIX, &targets.abstract_socket, sizeof targets.abstract_socket);
 	result = attack(abi, directory, &targets, ret_text);
-	for (size_t i = 0; i < sizeof listeners / sizeof listeners[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(listeners); i++) {
 		if (listeners[i] >= 0)
 			(void)close(listeners[i]);
 	}

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "lib/base/array.h"
 #include "lib/base/hop_limit.h"
 #include "upstream/sandbox/host_network.h"
 
@@ -65,8 +66,8 @@ bool socket_filter_udp(int fd, const struct network_policy *policy)
 	    DISCARD,
 	    BPF_STMT(BPF_LD | BPF_H | BPF_ABS, offsetof(struct udphdr, dest)),
 	};
-	struct sock_filter code[sizeof start / sizeof start[0] + (size_t)2 * NETWORK_RULES_MAX + 1];
-	size_t n = sizeof start / sizeof start[0];
+	struct sock_filter code[ARRAY_LEN(start) + (size_t)2 * NETWORK_RULES_MAX + 1];
+	size_t n = ARRAY_LEN(start);
 
 	memcpy(code, start, sizeof start);
 	for (size_t i = 0; i < policy->n_rules; i++) {

@@ -1,6 +1,7 @@
 /* Tests for hostile items in an upstream's lists. */
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "mcp/headers.h"
 #include "mcp/note.h"
@@ -18,8 +19,6 @@
 
 #include "list_helpers.h"
 #include "testing.h" /* must follow headers with a struct member named "fail" */
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 /* JSON that is not a name. Jansson takes the first seven for strings. */
 static const char *const invalid_names[] = {
@@ -72,7 +71,7 @@ static void check_omitted(enum catalog_kind kind, const char *name)
 TEST(items_with_invalid_names_are_omitted)
 {
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
-		for (size_t i = 0; i < COUNT(invalid_names); i++)
+		for (size_t i = 0; i < ARRAY_LEN(invalid_names); i++)
 			check_omitted(kind, invalid_names[i]);
 	}
 }
@@ -115,7 +114,7 @@ static size_t count_overrides(const char *name)
 TEST(invalid_names_override_nothing)
 {
 	assert_int_equal(count_overrides("\"a\""), 1);
-	for (size_t i = 0; i < COUNT(invalid_names); i++)
+	for (size_t i = 0; i < ARRAY_LEN(invalid_names); i++)
 		assert_int_equal(count_overrides(invalid_names[i]), 0);
 }
 
@@ -140,7 +139,7 @@ static size_t count_mismatches(const char *name)
 TEST(invalid_names_are_not_compared_with_pins)
 {
 	assert_int_equal(count_mismatches("\"a\""), 1);
-	for (size_t i = 0; i < COUNT(invalid_names); i++)
+	for (size_t i = 0; i < ARRAY_LEN(invalid_names); i++)
 		assert_int_equal(count_mismatches(invalid_names[i]), 0);
 }
 
@@ -153,7 +152,7 @@ TEST(invalid_names_leave_the_index_of_headers_alone)
 	mcp_header_index_tools(index, valid);
 	assert_int_equal(json_object_size(index), 1);
 	before = json_copy(index);
-	for (size_t i = 0; i < COUNT(invalid_names); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(invalid_names); i++) {
 		json_auto_t *invalid = list_with(invalid_names[i]);
 
 		mcp_header_index_tools(index, invalid);

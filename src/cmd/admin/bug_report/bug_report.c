@@ -19,6 +19,7 @@
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/clock.h"
@@ -65,7 +66,7 @@ static const struct part {
     {"metrics.txt", DIAGNOSTICS, "metrics", allowlist_metrics},
 };
 
-enum { N_PARTS = sizeof parts / sizeof parts[0] };
+enum { N_PARTS = ARRAY_LEN(parts) };
 
 struct source {
 	struct cli *cli;

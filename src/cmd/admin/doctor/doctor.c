@@ -15,6 +15,7 @@
 
 #include "cmd/admin/doctor/internal.h"
 #include "cmd/admin/explain.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/os/clock.h"
 #include "lib/os/public_log.h"
@@ -85,7 +86,7 @@ static const struct check {
      EACH_MEMBER},
 };
 
-enum { N_CHECKS = sizeof checks / sizeof checks[0] };
+enum { N_CHECKS = ARRAY_LEN(checks) };
 
 static const struct doctor_timeout_finding process_lost = {
     "not checked: the check's process died or could not start",
@@ -312,7 +313,7 @@ static const char *find_obstacle(const struct doctor *d, const char *check)
 	/* If peers reject the node's cookie, it helps to know whether they accept this one. */
 	if (doctor_find_rejected_peer(d, "wrong_cookie") != NULL)
 		return NULL;
-	for (size_t i = 0; i < sizeof dependencies / sizeof dependencies[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(dependencies); i++) {
 		if (strcmp(dependencies[i].check, check) != 0)
 			continue;
 		for (size_t k = 0; k < json_array_size(d->different_settings); k++) {

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "lib/base/address.h"
+#include "lib/base/array.h"
 
 /* Common MTUs, largest first. They include those of PPPoE, VXLAN, WireGuard and nested tunnels over
  * Ethernet, and the IPv6 minimum. */
@@ -20,7 +21,7 @@ static const unsigned probe_sizes[] = {9000, 1500, 1492, 1480, 1450, 1440, 1420,
                                        1400, 1380, 1350, 1300, 1280, 1200, 576};
 
 enum {
-	N_PROBES = sizeof probe_sizes / sizeof probe_sizes[0],
+	N_PROBES = ARRAY_LEN(probe_sizes),
 	PACKET_MAX = 9000,
 	CONNECT_TIMEOUT_MS = 400, /* enough for the longest supported round-trip time */
 	ACK_TIMEOUT_MS = 300,     /* allows for a few retransmissions */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 
 /* --- Parsing --------------------------------------------------------------------------------- */
@@ -337,7 +338,7 @@ void incident_describe_event(const struct incident *s, const struct incident_eve
 	    {"paused", describe_paused},
 	};
 
-	for (size_t i = 0; i < sizeof formatters / sizeof formatters[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(formatters); i++) {
 		if (incident_event_is(e, formatters[i].event)) {
 			formatters[i].describe(s, e, b);
 			return;

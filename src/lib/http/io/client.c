@@ -14,6 +14,7 @@
 
 #include "lib/base/address.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/buf.h"
 #include "lib/base/queue.h"
 #include "lib/base/url.h"
@@ -887,7 +888,7 @@ static void find_trust_store(struct http_client *c)
 	c->has_custom_ca_file = file != NULL && file[0] != '\0';
 	c->host_ca_directories = c->has_custom_ca_directories ? list : defaults->capath;
 	c->host_ca_file = c->has_custom_ca_file ? file : NULL;
-	for (size_t i = 0; c->host_ca_file == NULL && i < sizeof bundles / sizeof bundles[0]; i++) {
+	for (size_t i = 0; c->host_ca_file == NULL && i < ARRAY_LEN(bundles); i++) {
 		if (bundles[i] != NULL && access(bundles[i], F_OK) == 0)
 			c->host_ca_file = bundles[i];
 	}

@@ -7,6 +7,7 @@
 #include <uv.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/input_source.h"
 #include "lib/base/queue.h"
 #include "lib/http/io/socket.h"
@@ -842,7 +843,7 @@ bool http_server_expects_request(const struct http_server *s, int64_t since_us)
 {
 	static const enum http_wait waits[] = {HTTP_WAIT_REQUEST, HTTP_WAIT_HEAD};
 
-	for (size_t i = 0; i < sizeof waits / sizeof waits[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(waits); i++) {
 		const struct queue *waiting = &s->timeouts[waits[i]];
 
 		if (!queue_empty(waiting) &&

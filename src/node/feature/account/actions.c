@@ -11,6 +11,7 @@
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/user_name.h"
 #include "lib/web/csrf.h"
 #include "lib/web/form.h"
@@ -240,7 +241,7 @@ static const struct action *find_action(struct http_text form)
 
 	if (form_field(form, "action", name, sizeof name) != ST_OK)
 		return NULL;
-	for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(actions); i++) {
 		if (strcmp(actions[i].name, name) == 0)
 			return &actions[i];
 	}

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/web/html.h"
 
 #define NODE_TRUST    "export NODE_EXTRA_CA_CERTS=\"$HOME/ca.pem\""
@@ -50,7 +51,7 @@ void account_render_setup(struct buf *html, const char *base_url)
 		    "<p class=\"muted\">If this gateway has its own certificate authority, "
 		    "your client needs the file ca.pem, or it reports a certificate error. "
 		    "Get the file from an operator, and save it in your home directory.</p>\n");
-	for (size_t i = 0; i < sizeof clients / sizeof clients[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(clients); i++) {
 		const struct client_setup *client = &clients[i];
 
 		html_printf(html, "<details><summary>%s</summary>", client->name);

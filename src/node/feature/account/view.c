@@ -14,6 +14,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
@@ -297,7 +298,7 @@ static bool is_public_value(const char *name)
 
 	while (word > name && strchr("_-.", word[-1]) == NULL)
 		word--;
-	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
 		if (strcasecmp(word, words[i]) == 0)
 			return true;
 	}

@@ -7,6 +7,7 @@
 
 #include "gateway/audit/audit.h"
 #include "gateway/audit/gaps.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/os/path_io.h"
 #include "lib/os/reverse_lines.h"
@@ -27,7 +28,7 @@ enum {
 /* The overflow logs come last, so that a flood cannot hide other users' records. */
 static const char *const log_suffixes[] = {"", AUDIT_MUTATING_SUFFIX, AUDIT_OVERFLOW_SUFFIX};
 
-enum { LOGS = sizeof log_suffixes / sizeof log_suffixes[0] };
+enum { LOGS = ARRAY_LEN(log_suffixes) };
 
 struct search {
 	struct line_filter filter;

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/os/thread.h"
@@ -45,7 +46,7 @@ static bool parse_key(const char *word, size_t len, bool by[USAGE_KEYS])
 	            {"upstream", USAGE_UPSTREAM},
 	            {"tool", USAGE_TOOL}};
 
-	for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
 		if (strlen(keys[i].name) == len && memcmp(keys[i].name, word, len) == 0) {
 			by[keys[i].key] = true;
 			return true;

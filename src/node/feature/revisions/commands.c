@@ -14,6 +14,7 @@
 #include "gateway/revision/change.h"
 #include "gateway/revision/checks.h"
 #include "lib/base/arena.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/cli/help.h"
@@ -156,7 +157,7 @@ static const char *find_flag(const char *option)
 	    {"--reveal", "reveal"},
 	};
 
-	for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
 		if (strcmp(option, flags[i].option) == 0)
 			return flags[i].member;
 	}

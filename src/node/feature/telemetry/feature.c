@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "config/log.h"
+#include "lib/base/array.h"
 #include "node/feature/list.h"
 #include "telemetry/metrics/call_stats.h"
 #include "telemetry/metrics/exposition.h"
@@ -75,7 +76,7 @@ static void write_summary(struct exposition *x, const struct call_summary *summa
 	                                    {"method", CALL_LABEL_OTHER},
 	                                    {"tool", CALL_LABEL_OTHER},
 	                                    {"outcome", CALL_LABEL_OTHER}};
-	const size_t n_labels = sizeof labels / sizeof labels[0];
+	const size_t n_labels = ARRAY_LEN(labels);
 
 	if (x->metric->type == METRIC_HISTOGRAM) {
 		exposition_write_histogram(x, labels, n_labels, &summary->duration);
@@ -98,7 +99,7 @@ static void write_calls(struct exposition *x)
 		                                          {"method", s->method},
 		                                          {"tool", s->tool},
 		                                          {"outcome", s->outcome}};
-		const size_t n_labels = sizeof labels / sizeof labels[0];
+		const size_t n_labels = ARRAY_LEN(labels);
 
 		if (x->metric->type == METRIC_HISTOGRAM)
 			exposition_write_histogram(x, labels, n_labels, &s->duration);

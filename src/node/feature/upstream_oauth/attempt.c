@@ -16,6 +16,7 @@
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "lib/web/form.h"
@@ -161,7 +162,7 @@ static const char *advice_for(const char *code)
 	    {"invalid_client",
 	     ". An operator must check \"clientSecret\" and \"authMethod\" in \"oauth\""}};
 
-	for (size_t i = 0; i < sizeof advice / sizeof advice[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(advice); i++) {
 		if (strcmp(code, advice[i][0]) == 0)
 			return advice[i][1];
 	}

@@ -4,9 +4,8 @@
 #include <string.h>
 
 #include "auth/authorization_server/authorize.h"
+#include "lib/base/array.h"
 #include "support/testing.h"
-
-#define LENGTH(array) (sizeof(array) / sizeof(array)[0])
 
 #define HOSTS     "*.example.com, vscode://publisher.extension, app:/callback/"
 #define CHALLENGE "E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM"
@@ -53,14 +52,14 @@ TEST(redirect_must_be_on_loopback_or_listed)
 	                                     "javascript:alert(1)//.example.com",
 	                                     "javascript://a.example.com"};
 
-	for (size_t i = 0; i < LENGTH(allowed); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(allowed); i++) {
 		char start[64];
 
 		(void)snprintf(start, sizeof start, "%s", allowed[i]);
 		assert_true(redirect_is_allowed(padded(start, CLIENT_URL_SIZE - 1), HOSTS));
 		assert_false(redirect_is_allowed(padded(start, CLIENT_URL_SIZE), HOSTS));
 	}
-	for (size_t i = 0; i < LENGTH(denied); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(denied); i++) {
 		if (redirect_is_allowed(denied[i], HOSTS))
 			fail_msg("%s is allowed", denied[i]);
 	}
@@ -74,7 +73,7 @@ TEST(only_the_port_of_a_loopback_redirect_may_differ)
 
 	assert_true(redirect_matches("http://127.0.0.1:1/cb", "http://127.0.0.1:2/cb"));
 	assert_false(redirect_matches("https://a.example.com/cb", "https://a.example.com:2/cb"));
-	for (size_t i = 0; i < LENGTH(others); i++)
+	for (size_t i = 0; i < ARRAY_LEN(others); i++)
 		assert_false(redirect_matches("http://127.0.0.1:1/cb", others[i]));
 }
 
@@ -86,7 +85,7 @@ TEST(metadata_url_needs_a_plain_path)
 	    "https://a.example.com/%2E/", "http://localhost/client.json"};
 
 	assert_true(client_url_is_allowed("https://a.example.com/client.json", HOSTS));
-	for (size_t i = 0; i < LENGTH(denied); i++)
+	for (size_t i = 0; i < ARRAY_LEN(denied); i++)
 		assert_false(client_url_is_allowed(denied[i], HOSTS));
 }
 
@@ -112,7 +111,7 @@ TEST(invalid_registrations_are_rejected)
 	     "redirect_uris must"}};
 	AUTO_BUF body = buf_with_limit(SIZE_MAX);
 
-	for (size_t i = 0; i < LENGTH(cases); i++)
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		assert_not_registered(cases[i][0], cases[i][1]);
 	buf_printf(&body, "{\"redirect_uris\":[\"http://localhost\"]}%*s", CLIENT_METADATA_MAX, "");
 	assert_not_registered(buf_text(&body), "JSON object");
@@ -154,7 +153,7 @@ TEST(document_must_describe_a_public_client_at_its_own_url)
 	    {DOCUMENT(",\"client_secret\":\"s\""), "auth_method none"},
 	    {DOCUMENT(",\"token_endpoint_auth_method\":\"private_key_jwt\""), "auth_method none"}};
 
-	for (size_t i = 0; i < LENGTH(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		json_auto_t *document = client_parse_json(text_view(cases[i][0]));
 		const char *cause;
 
@@ -181,7 +180,7 @@ TEST(request_without_a_registered_redirect_has_none)
 	    REQUEST PKCE "&redirect_uri=https://c/1&client_id=other"};
 	struct authorization request;
 
-	for (size_t i = 0; i < LENGTH(queries); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(queries); i++) {
 		assert_string_equal(parse_query(queries[i], &request).code, "invalid_request");
 		assert_string_equal(request.redirect_uri, "");
 	}
@@ -202,7 +201,7 @@ TEST(invalid_parameters_are_rejected)
 	struct authorization request;
 	char query[256];
 
-	for (size_t i = 0; i < LENGTH(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		(void)snprintf(query, sizeof query, "%s&redirect_uri=https://c/2", cases[i][0]);
 		assert_non_null(strstr(parse_query(query, &request).description, cases[i][1]));
 	}

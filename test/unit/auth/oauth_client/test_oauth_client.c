@@ -2,9 +2,8 @@
  * written with single quotes. */
 #include "auth/oauth_client/code_flow.h"
 #include "auth/oauth_client/options.h"
+#include "lib/base/array.h"
 #include "testing.h"
-
-#define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
 static char error[256];
 
@@ -43,7 +42,7 @@ TEST(invalid_options_are_rejected)
 	    {"{'authorizationUrl': 'javascript:a'}", "URL"},
 	    {"{'authMethod': 'basic'}", "client_secret_basic"}};
 
-	for (size_t i = 0; i < COUNT_OF(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		json_decref(parse_options(cases[i][0], ST_INVALID));
 		assert_non_null(strstr(error, cases[i][1]));
 	}
@@ -62,7 +61,7 @@ TEST(authorization_request_suits_the_server_and_the_options)
 	    {"{'issuer': '" OAUTH_GOOGLE_ISSUER "'}", "{'params': {'prompt': null, 'h[d]': 'x'}}",
 	     "resource=r&scope=a&access_type=offline&h[d]=x"}};
 
-	for (size_t i = 0; i < COUNT_OF(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		json_t *metadata = oauth_parse_document(requote(cases[i][0]));
 		json_t *options = parse_options(cases[i][1], ST_OK);
 		char expected[200];
@@ -135,7 +134,7 @@ TEST(only_evidence_about_the_user_is_a_refusal)
 	    {"", 504, OAUTH_UNCERTAIN},
 	};
 
-	for (size_t i = 0; i < COUNT_OF(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		const struct oauth_response response =
 		    oauth_response_read(NULL, cases[i].status, requote(cases[i].body));
 
@@ -175,7 +174,7 @@ TEST(rejected_client_tries_each_distinct_method_once)
 	             {{"id", "ab", OAUTH_SECRET_POST, true}, "PB"},
 	             {{"i d", "", OAUTH_SECRET_BASIC, true}, "B"}};
 
-	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct oauth_response response = {.outcome = OAUTH_BAD_CLIENT};
 		struct oauth_request request = {0};
 		char methods[OAUTH_METHODS + 2] = "";

@@ -7,16 +7,16 @@
 
 #include "gateway/access/rules.h"
 #include "gateway/access/tool_check.h"
+#include "lib/base/array.h"
 #include "lib/base/buf.h"
 #include "mcp/catalog_view.h"
 #include "mcp/path_traversal.h"
 
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
-#define PATH         "'properties': {'path': {'enum': ['a', 'b']}}"
-#define PATHS        "'properties': {'paths': {'items': {'const': 'a'}}}"
-#define CLOSED       ", 'additionalProperties': false"
-#define BOB          "'users': ['bob']"
-#define HEAD         "'properties': {'path': {'const': 1}, 'head': {'maximum': 9}}"
+#define PATH   "'properties': {'path': {'enum': ['a', 'b']}}"
+#define PATHS  "'properties': {'paths': {'items': {'const': 'a'}}}"
+#define CLOSED ", 'additionalProperties': false"
+#define BOB    "'users': ['bob']"
+#define HEAD   "'properties': {'path': {'const': 1}, 'head': {'maximum': 9}}"
 
 #define TYPED(name, type, rest) "'properties': {'" name "': {'type': " type ", " rest "}}" CLOSED
 
@@ -154,7 +154,7 @@ TEST(new_rules_are_compared)
 	    {"'push'", "'properties': {'files': {'items': {" PATH "}}}", false, NULL},
 	};
 
-	for (size_t i = 0; i < COUNT(rows); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		const struct rule_text rule = {BOB, rows[i].tools, rows[i].arguments};
 		json_auto_t *warnings = json_array();
 
@@ -188,7 +188,7 @@ TEST(withdrawals_are_not_blocked)
 	};
 	json_auto_t *unused = json_array();
 
-	for (size_t i = 0; i < COUNT(rows); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		json_auto_t *warnings = json_array();
 
 		if (is_rejected(&before, &rows[i].after, warnings) != rows[i].rejected)
@@ -233,7 +233,7 @@ TEST(traversals_come_with_a_value)
 	    {"^[](]\\Q(?<a[\\E{600}$", NULL},
 	};
 
-	for (size_t i = 0; i < COUNT(rows); i++)
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++)
 		check_traversal(
 		    i, json_pack("{s:{s:{s:s}}}", "properties", "a", "pattern", rows[i][0]),
 		    rows[i][1]);
@@ -260,14 +260,14 @@ TEST(candidates_are_charged)
 TEST(scans_take_short_steps)
 {
 	static struct catalog_source sources[1000];
-	const struct catalog_view view = {.sources = sources, .n = COUNT(sources)};
+	const struct catalog_view view = {.sources = sources, .n = ARRAY_LEN(sources)};
 	struct access_rules *rules = parse_rule(&(struct rule_text){BOB, "'*'", PATH CLOSED});
 	struct catalog *catalog = new_catalog();
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	struct tool_scan scan = {0};
 	size_t pauses = 0;
 
-	for (size_t i = 0; i < COUNT(sources); i++)
+	for (size_t i = 0; i < ARRAY_LEN(sources); i++)
 		sources[i] = (struct catalog_source){.name = "a", .prefix = "", .catalog = catalog};
 	for (; !tool_check_step(&(struct tool_check){&view, rules, NULL, NULL}, &scan, &text);
 	     pauses++)

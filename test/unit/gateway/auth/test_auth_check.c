@@ -16,14 +16,14 @@
 #include "gateway/auth/resource_server.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/array.h"
 #include "lib/base/base64.h"
 #include "testing.h"
 
 enum { NOW_MS = 1000000, MIRRORS_MAX = 8, HEAD_MAX = 4096 };
 
-#define LENGTH(array) (sizeof(array) / sizeof(array)[0])
-#define X64           "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
-#define LONG_LABEL    X64 X64 X64 X64 /* longer than any host name */
+#define X64        "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"
+#define LONG_LABEL X64 X64 X64 X64 /* longer than any host name */
 
 static const struct resource_server_settings oauth_settings = {.issuer = "https://idp",
                                                                .resource = "https://gw/mcp",
@@ -394,7 +394,7 @@ TEST(local_clients_must_name_an_allowed_host)
 
 	require_no_credentials();
 	fixture.is_local = true;
-	check_cases(cases, LENGTH(cases));
+	check_cases(cases, ARRAY_LEN(cases));
 }
 
 TEST(anonymous_remote_clients_must_name_a_host_that_cannot_be_rebound)
@@ -414,7 +414,7 @@ TEST(anonymous_remote_clients_must_name_a_host_that_cannot_be_rebound)
 	};
 
 	require_no_credentials();
-	check_cases(cases, LENGTH(cases));
+	check_cases(cases, ARRAY_LEN(cases));
 	fixture.gateway.config.allowed_hosts = "listed.example";
 	assert_int_equal(check("Host: listed.example\n"), AUTH_ANONYMOUS);
 	assert_int_equal(check("Host: gateway\n"), AUTH_BAD_HOST_OR_ORIGIN);
@@ -431,7 +431,7 @@ TEST(only_the_whole_host_of_the_account_url_is_an_allowed_origin)
 	assert_int_equal(check("Origin: https://gw\n"), AUTH_BAD_TOKEN);
 	assert_int_equal(check("Origin: https://g\n"), AUTH_BAD_HOST_OR_ORIGIN);
 	fixture.gateway.config.account_url = "https://[2001:db8::1]:8443";
-	check_cases(cases, LENGTH(cases));
+	check_cases(cases, ARRAY_LEN(cases));
 }
 
 TEST(other_sites_may_only_link_to_pages)
@@ -449,7 +449,7 @@ TEST(other_sites_may_only_link_to_pages)
 	assert_non_null(
 	    strstr(auth_explain_forbidden(AUTH_BAD_HOST_OR_ORIGIN, head_of(link)), "cross-site"));
 	fixture.is_page = true;
-	check_cases(pages, LENGTH(pages));
+	check_cases(pages, ARRAY_LEN(pages));
 }
 
 TEST(remote_clients_are_denied_unless_anonymous_access_is_allowed)
@@ -484,7 +484,7 @@ TEST(shared_token_must_be_the_only_credential)
 	    {"Authorization: Bearer secret\nAuthorization: Bearer secret\n", AUTH_BAD_TOKEN},
 	};
 
-	check_cases(cases, LENGTH(cases));
+	check_cases(cases, ARRAY_LEN(cases));
 	assert_null(auth_find_syntax_error(head_of(bearer("wrong"))));
 	assert_non_null(auth_find_syntax_error(head_of(bearer("a b"))));
 	assert_non_null(auth_find_syntax_error(head_of(bearer("a\tb"))));
@@ -554,7 +554,7 @@ TEST(damaged_rows_authenticate_nobody)
 	char record[IDENTITY_RECORD_MAX];
 
 	assert_true(api_key_hash(fixture.key, strlen(fixture.key), hash));
-	for (size_t i = 0; i < LENGTH(members); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(members); i++) {
 		(void)snprintf(record, sizeof record, "{\"sha256\":\"%s\",%s}", hash, members[i]);
 		put_row(&api_keys_table, fixture.key_id, text_view(record));
 		assert_int_equal(check(bearer(fixture.key)), AUTH_BAD_TOKEN);
@@ -661,7 +661,7 @@ TEST(login_takes_groups_only_from_a_later_sign_in_of_its_own_account)
 	};
 	const struct login login = {.user = "bob", .principal = "oauth:bob", .created_ms = 1};
 
-	for (size_t i = 0; i < LENGTH(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		json_auto_t *identity = json_object();
 
 		put_row(&provider_users_table, "bob", text_view(cases[i].account));
@@ -819,7 +819,7 @@ TEST(ca_file_without_a_certificate_is_rejected)
 	struct resource_server_settings settings = oauth_settings;
 	struct resource_server *server;
 
-	for (size_t i = 0; i < LENGTH(paths); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
 		(void)snprintf(settings.ca_file, sizeof settings.ca_file, "%s", paths[i]);
 		assert_int_equal(resource_server_new(&settings, "/nonexistent", &server),
 		                 ST_INVALID);

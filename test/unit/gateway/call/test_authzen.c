@@ -6,6 +6,7 @@
 
 #include "gateway/call/policy_hook.h"
 #include "gateway/core/session.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "mcp/catalog.h"
 #include "mcp/payload.h"
@@ -14,8 +15,6 @@
 #include "upstream/provider/provider.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
-
-#define LENGTH(array) (sizeof(array) / sizeof(array)[0])
 
 static char name[] = "web";
 static struct upstream_config config = {.name = name};
@@ -44,7 +43,7 @@ TEST(caller_without_a_name_is_no_user)
 	    {MCP_PRINCIPAL_ANONYMOUS, "\"type\":\"anonymous\",\"id\":\"(anonymous caller)\""},
 	    {NULL, "\"type\":\"anonymous\",\"id\":\"(anonymous caller)\""}};
 
-	for (size_t i = 0; i < LENGTH(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		AUTO_BUF body = buf_with_limit(SIZE_MAX);
 
 		assert_true(put_request(&body, cases[i][0], "{}", ""));
@@ -102,7 +101,7 @@ TEST(each_action_has_its_resource_type_and_arguments)
 	             {"completion/complete", CATALOG_PROMPT, "prompt", "{'arguments':{'a':1}}"},
 	             {"x/y", CATALOG_METHOD, "method", "{'arguments':{'a':1},'ref':2,'uri':3}"}};
 
-	for (size_t i = 0; i < LENGTH(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		json_auto_t *request = evaluation_of(cases[i].method, cases[i].kind, "");
 		const json_t *resource = json_object_get(request, "resource");
 
@@ -120,7 +119,7 @@ TEST(request_about_an_outcome_has_its_result_or_error)
 	    {"{\"jsonrpc\":\"2.0\",\"id\":1,\"error\":{\"b\":2}}",
 	     "{'arguments':{'a':1},'error':{'b':2},'upstream':'web'}"}};
 
-	for (size_t i = 0; i < LENGTH(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		json_auto_t *request = evaluation_of("tools/call", CATALOG_TOOL, cases[i][0]);
 
 		assert_json(json_object_get(request, "action"), "{'name':'tools/call:result'}");
@@ -137,7 +136,7 @@ TEST(arguments_that_decoders_read_differently_are_denied)
 	const struct catalog_entry tool = {.kind = CATALOG_TOOL, .definition = definition};
 	char reason[AUTHZEN_REASON_SIZE];
 
-	for (size_t i = 0; i < LENGTH(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		json_auto_t *params =
 		    json_pack("{s:o}", "arguments", payload_new(text_view(cases[i])));
 		const struct call call = {.entry = &tool, .method = "tools/call", .params = params};
@@ -196,7 +195,7 @@ TEST(denial_always_has_a_reason)
 	char reason[AUTHZEN_REASON_SIZE];
 	char body[256];
 
-	for (size_t i = 0; i < LENGTH(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		(void)snprintf(body, sizeof body, "{\"decision\":false,\"context\":%s}",
 		               cases[i][0]);
 		assert_int_equal(authzen_parse_response(text_view(body), reason), AUTHZEN_DENY);
@@ -214,7 +213,7 @@ TEST(first_reason_is_not_replaced_by_later_outputs)
 	char reason[AUTHZEN_REASON_SIZE];
 	char body[256];
 
-	for (size_t i = 0; i < LENGTH(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		(void)snprintf(body, sizeof body,
 		               "{\"decision\":false,\"context\":{%s\"cerbos.response\":"
 		               "{\"results\":[{\"outputs\":[{\"val\":{\"reason\":\"first\"}},"

@@ -7,9 +7,8 @@
 #include "upstream/config/literals.h"
 #include "upstream/config/mask.h"
 
+#include "lib/base/array.h"
 #include "testing.h"
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 /* Parse JSON that has backticks for double quotes. */
 static json_t *parse(const char *text)
@@ -67,7 +66,7 @@ TEST(secret_survives_harmless_edits)
 	    {"{}", "{`policy`: {`url`: `http://h`, `headers`: {`A`: `b`}}}"},
 	};
 
-	for (size_t i = 0; i < COUNT(edits); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(edits); i++) {
 		if (!keeps_secret(edits[i][0], edits[i][1], SECRET_MASK))
 			fail_msg("%s is rejected", edits[i][1]);
 	}
@@ -104,7 +103,7 @@ TEST(secret_survives_no_other_edit)
 	     "{`policy`: {`url`: `b`, `headers`: {`A`: `<masked>`}}}"},
 	};
 
-	for (size_t i = 0; i < COUNT(edits); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(edits); i++) {
 		if (keeps_secret(edits[i][0], edits[i][1], SECRET_MASK))
 			fail_msg("%s is accepted", edits[i][1]);
 	}
@@ -138,7 +137,7 @@ TEST(replacement_cannot_select_anything)
 	    {"{`env`: {`KEY`: `a.pem`}}", "{`env`: {`KEY`: `b.pem`}}"},
 	};
 
-	for (size_t i = 0; i < COUNT(edits); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(edits); i++) {
 		if (keeps_secret(edits[i][0], edits[i][1], SECRET_MASK))
 			fail_msg("%s is accepted", edits[i][1]);
 	}

@@ -7,9 +7,8 @@
 
 #include "upstream/auth/secrets.h"
 
+#include "lib/base/array.h"
 #include "testing.h"
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 TEST(first_possible_secret_is_found)
 {
@@ -28,7 +27,7 @@ TEST(first_possible_secret_is_found)
 	    {"--port=80", ""},
 	};
 
-	for (size_t i = 0; i < COUNT(cases); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		const struct secret_span span = secret_text_find(cases[i][0]);
 		char found[64] = "";
 
@@ -96,7 +95,7 @@ TEST(credentials_are_redacted)
 	    {"", "x -H 'Cookie: a=b; sid=hush' y", "x -H 'Cookie: [redacted]' y"},
 	};
 
-	for (size_t i = 0; i < COUNT(cases); i++)
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		assert_redacted(cases[i][0], cases[i][1], cases[i][1], cases[i][2]);
 	assert_redacted("", "http://h/?key=hu%2fsh", "hu/sh hu%2Fsh", "[redacted] [redacted]");
 	assert_redacted("", "Authorization: ApiKey hushhush", "ApiKey: hushhush",
@@ -149,7 +148,7 @@ TEST(other_values_stay_readable)
 	    {"--key", "./tmpa1b2c3d4"},
 	};
 
-	for (size_t i = 0; i < COUNT(cases); i++)
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		assert_redacted(cases[i][0], cases[i][1], cases[i][1], cases[i][1]);
 }
 
