@@ -4,7 +4,7 @@
 # tools/release/dist.sh BUILD_DIR DIRECTORY [VERSION]
 #
 # DIRECTORY is replaced, and its file VERSION holds the version. Only a release's own commit gets the
-# plain version by default. Others get one like 0.11.0-dev.812.g1a2b3c4d, from the number of commits
+# plain version by default. Others get one like 0.12.0-dev.812.g1a2b3c4d, from the number of commits
 # and the commit's ID, followed by a digest of any uncommitted changes.
 set -eu
 cd "$(dirname "$0")/../.."

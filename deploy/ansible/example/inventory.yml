@@ -2,7 +2,7 @@
 all:
   vars:
     erlmcp_public_name: mcp.example.com
-    erlmcp_package: erlmcp_0.11.0_amd64.deb
+    erlmcp_package: erlmcp_0.12.0_amd64.deb
   children:
     erlmcp:
       hosts:

@@ -3,6 +3,6 @@ name: erlmcp
 description: A partition-tolerant MCP gateway
 type: application
 # tools/chart.py copies both versions from meson.build.
-version: 0.11.0
-appVersion: "0.11.0"
+version: 0.12.0
+appVersion: "0.12.0"
 kubeVersion: ">=1.27.0-0"
