@@ -565,7 +565,7 @@ def test_stored_calls_are_sealed():
         last.release = current
         last.start()
         lab.wait_fully_connected()
-        wait_for_version(lab, 4)
+        wait_for_version(lab, 5)
         assert not readable_kinds(lab, key)
         assert client.send(last, message, "once") == (200, "before") and busy.effects(lab) == {
             "before": 1

@@ -319,7 +319,7 @@ def test_helm_upgrade(site, start_script, reuse):
             finally:
                 keep_old_pods(release, 0)
                 upgrade.result()
-        wait_for(lambda: state_versions(release) == [4] * 3, "the state version is raised")
+        wait_for(lambda: state_versions(release) == [5] * 3, "the state version is raised")
         check_served(0)
     failed = clients.check("upgrade") + colleagues.failed()
     assert outcomes(alice) == ["done"] * 2 and outcomes(blocked) == [403] * 2

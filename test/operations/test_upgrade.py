@@ -31,7 +31,7 @@ from recovery import files_of
 from sign_in_cluster import SignInCluster
 from store import State
 
-PREVIOUS, CURRENT, NEXT = 3, 4, 5  # the newest state version of each release
+PREVIOUS, CURRENT, NEXT = 4, 5, 6  # the newest state version of each release
 HOLD = "ERLMCP_STATE_VERSION_MAX"
 RELEASES = {CURRENT: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
 

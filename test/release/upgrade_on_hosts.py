@@ -135,7 +135,7 @@ def test_under_load(pytestconfig, leader_first, tls):
             )
         )
         lab.settings.update(
-            team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules), ERLMCP_STATE_VERSION_MAX="3"
+            team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules), ERLMCP_STATE_VERSION_MAX="4"
         )
         if relaxed := pytestconfig.getoption("relaxed"):
             lab.settings.update(RELAXED_TIMING)

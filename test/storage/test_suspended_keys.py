@@ -96,7 +96,7 @@ def test_recovery_and_split_brain():
         ann, bob, eve = (team.create_key(first, user) for user in ("ann", "bob", "eve"))
         client = Client(lab, "ann", key=ann).redeem()
         wait_until(
-            lambda: "state_version => 4" in first.eval(SYNC_STATUS), WAIT_TIMEOUT_S, "version 4"
+            lambda: "state_version => 5" in first.eval(SYNC_STATUS), WAIT_TIMEOUT_S, "version 5"
         )
         assert "logins of MCP clients (1)" in recover(lab, first)
         assert status_of(first, ann) == 401

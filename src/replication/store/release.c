@@ -2,4 +2,4 @@
  * upgrade test can link a simulated next release with a different value. */
 #include "replication/store/store.h"
 
-const uint32_t state_version_newest = STATE_VERSION_0_11;
+const uint32_t state_version_newest = STATE_VERSION_0_12;

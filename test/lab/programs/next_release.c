@@ -2,4 +2,4 @@
  * src/replication/store/release.c. */
 #include "replication/store/store.h"
 
-const uint32_t state_version_newest = STATE_VERSION_0_11 + 1;
+const uint32_t state_version_newest = STATE_VERSION_0_12 + 1;
