@@ -144,7 +144,7 @@ static bool add_options(struct cli *c, const struct local_cluster_config *config
 	    {"--http-port", option_values.http},
 	    {"--mcp-servers-file", option_values.servers},
 	};
-	const size_t n_args = ARRAY_LEN(options)[0] - (config->servers == NULL ? 2 : 0);
+	const size_t n_args = 2 * ARRAY_LEN(options) - (config->servers == NULL ? 2 : 0);
 
 	if (c->n_options + n_args + 2 > CLI_OPTIONS_MAX)
 		return false;
