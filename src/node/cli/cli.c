@@ -8,14 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "config/options.h"
-#include "lib/base/alloc.h"
-#include "lib/base/spelling.h"
 #include "lib/os/lockfile.h"
 #include "node/cli/fork_task.h"
-#include "node/cli/help.h"
 #include "node/cli/hints.h"
-#include "node/cli/options.h"
 #include "node/cli/serve_instance.h"
 #include "node/cli/service.h"
 #include "node/cli/settings_file.h"
@@ -317,181 +312,6 @@ bool cli_has_flag(int argc, char **argv, const char *flag)
 	return false;
 }
 
-/* Collect the option at argv[i], given as --key value or --key=value. Returns the number of
- * arguments consumed, or 0 if argv[i] is not an option. */
-static int parse_option(struct cli *c, int argc, char **argv, int i)
-{
-	const int n = strchr(argv[i], '=') != NULL || i + 1 == argc ? 1 : 2;
-
-	if (strncmp(argv[i], "--", 2) != 0 || argv[i][2] == '\0')
-		return 0;
-	for (int k = 0; k < n && c->n_options < CLI_OPTIONS_MAX; k++)
-		c->options[c->n_options++] = argv[i + k];
-	return n;
-}
-
-static bool is_command_flag(const struct cli *c, const char *arg)
-{
-	for (size_t i = 0; i < c->help->n_commands; i++) {
-		const struct cli_command *cmd = &c->help->commands[i];
-
-		if (cmd->flags == NULL || !cli_command_starts_with(cmd, c->command))
-			continue;
-		for (const struct cli_flag *flag = cmd->flags; flag->name != NULL; flag++) {
-			if (strcmp(flag->name, arg) == 0)
-				return true;
-		}
-	}
-	return false;
-}
-
-/* Return the number of arguments before "--". The rest belong to another program. */
-static int count_own_args(int argc, char **argv)
-{
-	int n = 0;
-
-	while (n < argc && strcmp(argv[n], "--") != 0)
-		n++;
-	return n;
-}
-
-/* Move configuration options from argv to c->options, and compact the command's arguments and flags
- * to the front of argv. Returns the new argc and stores the number of positional arguments in
- * *ret_n. Everything from "--" on is kept but not counted in *ret_n. */
-static int extract_options(struct cli *c, const struct cli_command *cmd, int argc, char **argv,
-                           int *ret_n)
-{
-	const int n_own = count_own_args(argc, argv);
-	int kept = 0;
-	int n = 0;
-
-	for (int i = 0; i < n_own;) {
-		const bool flag = is_command_flag(c, argv[i]);
-		const int consumed =
-		    !cmd->no_settings && !flag ? parse_option(c, n_own, argv, i) : 0;
-
-		if (consumed > 0) {
-			i += consumed;
-			continue;
-		}
-		n += flag ? 0 : 1;
-		argv[kept++] = argv[i++];
-	}
-	for (int i = n_own; i < argc; i++)
-		argv[kept++] = argv[i];
-	*ret_n = n;
-	return kept;
-}
-
-/* Copy argv to ret, which has room for 2 * argc entries, and split the command's own flags that are
- * written as --flag=value in two. Returns the number of entries. */
-static int split_flag_values(const struct cli *c, int argc, char **argv, char **ret)
-{
-	const int n_own = count_own_args(argc, argv);
-	int n = 0;
-
-	for (int i = 0; i < argc; i++) {
-		char *equals = i < n_own ? strchr(argv[i], '=') : NULL;
-
-		ret[n++] = argv[i];
-		if (equals == NULL)
-			continue;
-		*equals = '\0';
-		if (is_command_flag(c, argv[i]))
-			ret[n++] = equals + 1;
-		else
-			*equals = '=';
-	}
-	return n;
-}
-
-/* Find a command of two words and move its second word to argv[0], since flags may precede it.
- * Returns NULL after printing the choices if there is no such command. */
-static const struct cli_command *select_subcommand(const struct cli *c, int argc, char **argv)
-{
-	const struct cli_command *cmd;
-	char *word;
-	int i = 0;
-
-	while (i < argc && strncmp(argv[i], "--", 2) == 0)
-		i++;
-	if (i == argc) {
-		(void)fprintf(stderr, "%s: \"%s\" needs a command:\n", c->program, c->command);
-		cli_print_subcommands(stderr, c->help, c->command);
-		return NULL;
-	}
-	word = argv[i];
-	argv[i] = argv[0];
-	argv[0] = word;
-	cmd = cli_find_command(c->help, c->command, word);
-	if (cmd == NULL)
-		cli_report_unknown_command(c->help, c->command, word);
-	return cmd;
-}
-
-/* Return the command's own flag that is closest to name, or NULL. Neither has leading dashes. */
-static const char *find_nearest_flag(const struct cli_command *cmd, const char *name)
-{
-	struct spelling_search search = spelling_search_for(name);
-	const char *nearest = spelling_is_closer(&search, "help") ? "help" : NULL;
-
-	for (const struct cli_flag *flag = cmd->flags; flag != NULL && flag->name != NULL; flag++) {
-		if (strncmp(flag->name, "--", 2) == 0 &&
-		    spelling_is_closer(&search, flag->name + 2))
-			nearest = flag->name + 2;
-	}
-	return nearest;
-}
-
-static bool configures_node(const struct cli_command *cmd)
-{
-	return cmd->group == CLI_GROUP_RUN || cmd->group == CLI_GROUP_TRY;
-}
-
-/* Check an option that was taken for a setting. Returns false after printing an error. */
-static bool check_option(const struct cli *c, const struct cli_command *cmd, const char *option)
-{
-	char setting[SPELLING_WORD_MAX];
-	char name[SPELLING_WORD_MAX];
-	const char *meant;
-
-	(void)snprintf(name, sizeof name, "%.*s", (int)strcspn(option + 2, "="), option + 2);
-	if (config_option_is_known(name))
-		return true;
-	meant = find_nearest_flag(cmd, name);
-	/* Loading the configuration reports this one. */
-	if (meant == NULL && configures_node(cmd))
-		return true;
-	if (meant == NULL && config_nearest_option(name, setting, sizeof setting))
-		meant = setting;
-	(void)fprintf(stderr, "%s: %s: ", c->program, cmd->name);
-	if (meant == NULL)
-		(void)fprintf(stderr, "unknown option --%s; see `%s help %s`\n", name, c->program,
-		              cmd->name);
-	else if (strcmp(meant, name) == 0)
-		(void)fprintf(stderr, "option --%s must follow the command\n", name);
-	else
-		(void)fprintf(stderr, "unknown option --%s; did you mean --%s?\n", name, meant);
-	return false;
-}
-
-/* Returns CLI_OK, or an exit status after printing an error. Options come first, because a
- * misspelled one has taken the next argument as its value. */
-static int check_usage(const struct cli *c, const struct cli_command *cmd, int n_args)
-{
-	for (size_t i = 0; i < c->n_options; i += strchr(c->options[i], '=') == NULL ? 2 : 1) {
-		/* After CLI_CONFIG, systemd does not restart the node. */
-		if (!check_option(c, cmd, c->options[i]))
-			return configures_node(cmd) ? CLI_CONFIG : CLI_USAGE;
-	}
-	if (n_args >= cmd->min_args && n_args <= cmd->max_args)
-		return CLI_OK;
-	(void)fprintf(stderr, "%s: %s: too %s arguments\n", c->program, cmd->name,
-	              n_args < cmd->min_args ? "few" : "many");
-	cli_print_usage_error(c, cmd);
-	return CLI_USAGE;
-}
-
 #define UNTRUSTED_FILE_FIX "run as its owner (sudo -u), and let only the owner write (chmod go-w)"
 
 /* dir and subdirectory locate the file. fix applies unless st has a fix of its own. */
@@ -548,97 +368,56 @@ static int load_installed_settings(struct cli *c, const struct cli_command *cmd)
 	return report_unreadable_settings(c, c->root, "/etc", st, cause, fix);
 }
 
-/* dir is the value of --dir, or NULL. Returns CLI_OK, or an exit status after printing an error. */
-static int load_settings_file(struct cli *c, const struct cli_command *cmd, const char *dir)
+/* Returns CLI_OK, or an exit status after printing an error. */
+static int load_settings_file(struct cli *c, const struct cli_command *cmd)
 {
+	const char *dir = c->dir != NULL ? c->dir : getenv_nonempty("ERLMCP_DIR");
+
 	/* An existing node's variables would override those of the nodes that init validates. */
 	if (cmd->group == CLI_GROUP_GENERAL || strcmp(cmd->name, "init") == 0)
 		return CLI_OK;
-	if (dir == NULL)
-		dir = getenv_nonempty("ERLMCP_DIR");
 	return dir == NULL ? load_installed_settings(c, cmd) : load_named_settings(c, dir);
 }
 
 /* Return true if the standard output is a report with advice. That of other commands may be data,
  * such as a servers file or an upstream's log, which must stay exactly as it is. */
-static bool prints_advice(const struct cli *c, int argc, char **argv)
+static bool prints_advice(const struct cli *c)
 {
 	static const char commands[] = "@(status|cluster|explain|doctor|validate|upstreams|servers|"
 	                               "can-i|may-stop|drain|restore|apply|rollback|pin|key|user)";
 
-	if (cli_has_flag(argc, argv, "--json") || cli_has_flag(argc, argv, "--diff"))
+	if (cli_flag_is_set(c, "--json") || cli_flag_is_set(c, "--diff"))
 		return false;
 	return fnmatch(commands, c->command, FNM_EXTMATCH) == 0;
 }
 
-/* cmd is any command whose first word is c->command. */
-static int run_command(struct cli *c, const struct cli_command *cmd, int argc, char **argv)
+static int run_command(struct cli *c, const struct cli_command *cmd)
 {
-	const int n_own = count_own_args(argc, argv);
-	int code = CLI_USAGE;
-	const char *dir;
-	char **args;
-	int kept;
-	int n;
+	const int code = load_settings_file(c, cmd);
 
-	if (!is_command_flag(c, "--help") &&
-	    (cli_has_flag(n_own, argv, "--help") || cli_has_flag(n_own, argv, "-h"))) {
-		cli_print_command_help(c->help, c->command, n_own, argv);
-		return CLI_OK;
-	}
-	args = xcalloc((size_t)argc * 2 + 1, sizeof *args);
-	kept = extract_options(c, cmd, split_flag_values(c, argc, argv, args), args, &n);
-	args[kept] = NULL;
-	dir = cli_take_option(c, "--dir");
-	if (cli_command_second_word(cmd) != NULL) {
-		cmd = select_subcommand(c, kept, args);
-		/* These commands run no other program, so what follows "--" counts too. */
-		n += argc - n_own - 1;
-	}
-	if (cmd != NULL)
-		code = check_usage(c, cmd, n);
-	if (code == CLI_OK)
-		code = load_settings_file(c, cmd, dir);
+	if (code != CLI_OK)
+		return code;
 	/* The nodes of `serve` and `stdio` are not in that directory. */
-	if (code == CLI_OK && dir != NULL && cmd->group != CLI_GROUP_TRY)
-		hints_add_directory(dir, prints_advice(c, kept, args));
-	if (code == CLI_OK)
-		code = cmd->run(c, kept, args);
-	free(args);
-	return code;
+	if (c->dir != NULL && cmd->group != CLI_GROUP_TRY)
+		hints_add_directory(c->dir, prints_advice(c));
+	return cmd->run(c, c->argc, c->argv);
 }
 
 int cli_main(struct cli *c, int argc, char **argv)
 {
+	FILE *const plain_stdout = stdout;
+	FILE *const plain_stderr = stderr;
 	const struct cli_command *cmd;
-	char help[] = "help";
-	char version[] = "version";
-	int i = 1;
+	int code;
 
-	/* Accept the conventional flags as aliases for the help and version commands. */
-	if (argc == 2 && (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0))
-		argv[1] = help;
-	if (argc == 2 && strcmp(argv[1], "--version") == 0)
-		argv[1] = version;
-	while (i < argc) {
-		const int consumed = parse_option(c, argc, argv, i);
-
-		if (consumed == 0)
-			break;
-		i += consumed;
+	terminal_protect();
+	cmd = cli_parse_arguments(c, argc, argv, &code);
+	if (cmd != NULL && has_fixed_output(c)) { /* Erlang's terms have escapes of their own */
+		stdout = plain_stdout;
+		stderr = plain_stderr;
 	}
-	cmd = i < argc ? cli_find_command(c->help, argv[i], NULL) : NULL;
 	if (cmd != NULL)
-		c->command = argv[i];
-	if (cmd == NULL || !has_fixed_output(c)) /* Erlang's terms have escapes of their own */
-		terminal_protect();
-	if (cmd != NULL)
-		return run_command(c, cmd, argc - i - 1, argv + i + 1);
-	if (i < argc)
-		cli_report_unknown_command(c->help, argv[i], NULL);
-	else
-		(void)fprintf(stderr,
-		              "%s: no command given; run `%s help` for a list of commands\n",
-		              c->program, c->program);
-	return CLI_USAGE;
+		code = run_command(c, cmd);
+	cli_free_arguments(c);
+	return code;
 }

@@ -7,6 +7,7 @@
 
 #include "config/config.h"
 #include "lib/control/server.h"
+#include "node/cli/arguments.h"
 #include "node/cli/command.h"
 
 /* Exit codes of the command-line programs. */
@@ -27,15 +28,23 @@ struct cli_help;
 struct cli {
 	const char *program;            /* program name, such as "erlmcp" */
 	const char *command;            /* first word of the command that is running */
+	const char *subcommand;         /* its second word, or NULL if it has none */
 	const struct cli_help *help;    /* the program's commands and exit codes */
 	char root[CLI_PATH_MAX];        /* release directory, or "" if there is none */
 	char *options[CLI_OPTIONS_MAX]; /* --key VALUE pairs, borrowed from argv */
 	size_t n_options;
+	const char *dir; /* the value of --dir, or NULL */
+	const char *
+	    *args; /* positional arguments, without the second word; NULL follows the last */
+	size_t n_args;
+	struct cli_given_flag *flags; /* in the order given; see cli_flag_value() */
+	size_t n_flags;
+	char **argv; /* flags and arguments, for the commands that still parse them */
+	int argc;
 	struct config config;
 };
 
-/* Look up the command named in argv, collect configuration options, check the argument count and
- * run the command. Returns the process exit code. */
+/* Parse the arguments of main() and run the command that they name. Returns the exit code. */
 int cli_main(struct cli *c, int argc, char **argv);
 
 /* Return true if flag appears in argv. */

@@ -2,6 +2,8 @@
 #ifndef NODE_CLI_COMMAND_H
 #define NODE_CLI_COMMAND_H
 
+#include <stddef.h>
+
 struct cli;
 
 /* The tasks by which --help groups commands, in its order. help.c has the headings. */
@@ -36,19 +38,18 @@ extern const struct cli_flag cli_json_flags[];
 
 /* An entry in the table. Only name, group, summary and run are required. */
 struct cli_command {
-	/* One word, or two such as "cluster join". Commands with the same first word accept each
-	 * other's flags, and receive their second word in argv[0]. */
-	const char *name;
+	const char *name; /* one word, or two such as "cluster join" */
 	enum cli_group group;
 	const char *args;    /* synopsis of the arguments */
 	const char *summary; /* at most 53 characters, without a period */
 	const char *details; /* sentences that follow the summary in the command's own help */
 	const char *example; /* typical arguments; NULL if it is typically run without any */
-	int min_args;        /* positional arguments, including the values of flags */
-	int max_args;
-	const struct cli_flag *flags;    /* passed to run in argv */
+	size_t min_args;     /* positional arguments, without flags and their values */
+	size_t max_args;
+	const struct cli_flag *flags;    /* exactly those that run honors; any other is refused */
 	const struct cli_flag *settings; /* configuration options that its help points out */
-	bool no_settings; /* --KEY VALUE after the name is not a configuration option */
+	bool no_settings;          /* --KEY VALUE after the name is not a configuration option */
+	bool takes_server_command; /* its arguments, of any number, must follow "--" */
 	int (*run)(struct cli *c, int argc, char **argv); /* returns the exit code */
 };
 

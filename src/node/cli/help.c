@@ -204,14 +204,15 @@ void cli_report_unknown_command(const struct cli_help *p, const char *first, con
 	}
 }
 
-void cli_print_command_help(const struct cli_help *p, const char *first, int argc, char **argv)
+void cli_print_command_help(const struct cli_help *p, const char *first, size_t n_words,
+                            const char *const *words)
 {
 	const struct cli_command *cmd = cli_find_command(p, first, NULL);
 
 	if (cmd != NULL && cli_command_second_word(cmd) != NULL)
 		cmd = NULL;
-	for (int i = 0; cmd == NULL && i < argc; i++)
-		cmd = cli_find_command(p, first, argv[i]);
+	for (size_t i = 0; cmd == NULL && i < n_words; i++)
+		cmd = cli_find_command(p, first, words[i]);
 	if (cmd != NULL) {
 		print_command(stdout, p, cmd);
 		return;
@@ -248,16 +249,16 @@ static void print_exit_codes(const struct cli_help *p)
 	}
 }
 
-int cli_cmd_help(struct cli *c, int argc, char **argv)
+int cli_cmd_help(struct cli *c, int, char **)
 {
-	if (argc == 0) {
+	if (c->n_args == 0) {
 		print_overview(c->help);
-	} else if (strcmp(argv[0], "exit-codes") == 0) {
+	} else if (strcmp(c->args[0], "exit-codes") == 0) {
 		print_exit_codes(c->help);
-	} else if (cli_find_command(c->help, argv[0], NULL) != NULL) {
-		cli_print_command_help(c->help, argv[0], argc - 1, argv + 1);
+	} else if (cli_find_command(c->help, c->args[0], NULL) != NULL) {
+		cli_print_command_help(c->help, c->args[0], c->n_args - 1, c->args + 1);
 	} else {
-		cli_report_unknown_command(c->help, argv[0], NULL);
+		cli_report_unknown_command(c->help, c->args[0], NULL);
 		return CLI_USAGE;
 	}
 	return CLI_OK;
@@ -332,20 +333,16 @@ static void print_roff_group(const struct cli_help *p, enum cli_group group)
 	}
 }
 
-int cli_cmd_version(struct cli *c, int argc, char **argv)
+int cli_cmd_version(struct cli *c, int, char **)
 {
-	(void)argc;
-	(void)argv;
 	(void)printf("%s %s\n", c->program, ERLMCP_VERSION);
 	return CLI_OK;
 }
 
-int cli_cmd_man(struct cli *c, int argc, char **argv)
+int cli_cmd_man(struct cli *c, int, char **)
 {
 	const struct cli_help *p = c->help;
 
-	(void)argc;
-	(void)argv;
 	(void)printf(".TH \"%s\" 1 \"\" \"erlmcp %s\" \"erlmcp\"\n.SH NAME\n%s \\- ", p->program,
 	             ERLMCP_VERSION, p->program);
 	print_roff_text(p->summary);
@@ -511,14 +508,13 @@ static void print_zsh_completion(const struct cli_help *p)
 	(void)printf(" %s\nfi\n", p->program);
 }
 
-int cli_cmd_completion(struct cli *c, int argc, char **argv)
+int cli_cmd_completion(struct cli *c, int, char **)
 {
-	(void)argc;
-	if (strcmp(argv[0], "bash") == 0) {
+	if (strcmp(c->args[0], "bash") == 0) {
 		print_bash_completion(c->help);
 		return CLI_OK;
 	}
-	if (strcmp(argv[0], "zsh") == 0) {
+	if (strcmp(c->args[0], "zsh") == 0) {
 		print_zsh_completion(c->help);
 		return CLI_OK;
 	}

@@ -33,7 +33,7 @@ const struct cli_command *cli_find_command(const struct cli_help *p, const char 
  * be NULL. */
 void cli_report_unknown_command(const struct cli_help *p, const char *first, const char *second);
 
-/* Implement the `help` command: list the commands by task, describe the one that argv names, or
+/* Implement the `help` command: list the commands by task, describe the one that c->args names, or
  * list the exit codes. Returns CLI_OK, or CLI_USAGE for an unknown topic. */
 int cli_cmd_help(struct cli *c, int argc, char **argv);
 
@@ -43,13 +43,14 @@ int cli_cmd_version(struct cli *c, int argc, char **argv);
 /* Print the program's section 1 man page to stdout in roff format. Returns CLI_OK. */
 int cli_cmd_man(struct cli *c, int argc, char **argv);
 
-/* Print the completion script for the shell named by argv[0]. Returns CLI_OK, or CLI_USAGE if the
- * shell is neither bash nor zsh. */
+/* Print the completion script for the shell named by c->args[0]. Returns CLI_OK, or CLI_USAGE if
+ * the shell is neither bash nor zsh. */
 int cli_cmd_completion(struct cli *c, int argc, char **argv);
 
 /* Print the synopsis, description, options and example of a command to stdout. first is the first
- * word of an existing command. If that needs a second word and argv has none, list the choices. */
-void cli_print_command_help(const struct cli_help *p, const char *first, int argc, char **argv);
+ * word of an existing command. If that needs a second word and words has none, list the choices. */
+void cli_print_command_help(const struct cli_help *p, const char *first, size_t n_words,
+                            const char *const *words);
 
 /* Print one line for each command whose first word is first. */
 void cli_print_subcommands(FILE *out, const struct cli_help *p, const char *first);
