@@ -16,6 +16,7 @@ enum {
 	TICKTIME_S = 60,
 	IDLE_TIMEOUT_MS = 5000,
 	RPC_MAX_MS = 3600 * 1000, /* upper bound on timeouts, including "infinity" */
+	WATCH_INTERVAL_MS = 100,
 };
 
 struct dist_client {
@@ -23,6 +24,14 @@ struct dist_client {
 	struct net *net;
 	struct tls_context *tls; /* or NULL */
 	bool done;               /* the operation that run_until_done() waits for has completed */
+	bool is_closing;         /* net_close() has been called */
+	bool is_closed;
+
+	/* See dist_client_limit_silence(). */
+	uv_timer_t watch;
+	unsigned silence_max_ms; /* 0 if there is no limit */
+	unsigned silence_ms;
+	uint64_t received; /* in bytes, when the watch last looked */
 };
 
 /* Callers learn only that the node is unreachable, which says nothing about certificates. */
@@ -98,6 +107,8 @@ enum status dist_client_open(const struct dist_client_config *config, struct dis
 		st = open_net(client, config, errbuf, errbuf_size);
 	if (st != ST_OK)
 		goto err_loop;
+	(void)uv_timer_init(&client->loop, &client->watch);
+	client->watch.data = client;
 	*ret = client;
 	return ST_OK;
 err_loop:
@@ -110,16 +121,26 @@ err_loop:
 
 static void closed_cb(void *arg)
 {
-	((struct dist_client *)arg)->done = true;
+	((struct dist_client *)arg)->is_closed = true;
+}
+
+/* Fails the operation in progress, and all later ones. */
+static void close_net(struct dist_client *client)
+{
+	if (client->is_closing)
+		return;
+	client->is_closing = true;
+	net_close(client->net, closed_cb, client);
 }
 
 void dist_client_close(struct dist_client *client)
 {
 	if (client == NULL)
 		return;
-	client->done = false;
-	net_close(client->net, closed_cb, client);
-	run_until_done(client);
+	uv_close((uv_handle_t *)&client->watch, NULL);
+	close_net(client);
+	while (!client->is_closed)
+		(void)uv_run(&client->loop, UV_RUN_ONCE);
 	net_free(client->net);
 	tls_context_free(client->tls);
 	(void)uv_run(&client->loop, UV_RUN_DEFAULT);
@@ -150,6 +171,34 @@ bool dist_client_ping(struct dist_client *client, const char *node)
 	return p.pong;
 }
 
+static void ignore_pong(void *, bool)
+{
+}
+
+/* Silence is counted in runs of this timer instead of being read from the clock, so the time in
+ * which a busy host did not run this process does not count. Any input is a sign of life, because a
+ * pong can be queued behind a large result. */
+static void watch_cb(uv_timer_t *timer)
+{
+	struct dist_client *client = timer->data;
+	struct net_link_status link;
+
+	if (net_list_links(client->net, &link, 1) == 1 && link.bytes_in + 1 != client->received) {
+		client->received = link.bytes_in + 1; /* the handshake counts as well */
+		client->silence_ms = 0;
+		net_ping(client->net, link.node, ignore_pong, NULL);
+		return;
+	}
+	client->silence_ms += WATCH_INTERVAL_MS;
+	if (client->silence_ms >= client->silence_max_ms && !client->done)
+		close_net(client);
+}
+
+void dist_client_limit_silence(struct dist_client *client, unsigned limit_ms)
+{
+	client->silence_max_ms = limit_ms;
+}
+
 struct rpc_context {
 	struct dist_client *client;
 	struct buf result; /* encoded copy; the term is valid only during the callback */
@@ -175,10 +224,15 @@ enum status dist_client_rpc(struct dist_client *client, const struct dist_client
 
 	buf_init(&r.result, RESULT_MAX);
 	client->done = false;
+	uv_update_time(&client->loop);
+	if (client->silence_max_ms > 0 && !client->is_closing)
+		(void)uv_timer_start(&client->watch, watch_cb, WATCH_INTERVAL_MS,
+		                     WATCH_INTERVAL_MS);
 	net_rpc(client->net, call->node, call->module, call->function, call->args, timeout_ms,
 	        rpc_cb, &r);
 	run_until_done(client);
-	st = r.st;
+	(void)uv_timer_stop(&client->watch);
+	st = client->is_closing ? ST_TIMEOUT : r.st;
 	if (st == ST_OK)
 		st = term_decode(arena, r.result.base, r.result.len, &used, ret);
 	buf_close(&r.result);

@@ -41,6 +41,12 @@ void dist_client_close(struct dist_client *client);
  * replies. */
 bool dist_client_ping(struct dist_client *client, const char *node);
 
+/* Make dist_client_rpc() ping the node while it waits, and return ST_TIMEOUT once nothing has
+ * arrived for limit_ms. That covers a node that is frozen or cut off, and a name that does not
+ * resolve, whereas a node that is still working has the call's whole timeout. The client must call
+ * only one node, and after ST_TIMEOUT all its calls fail at once. */
+void dist_client_limit_silence(struct dist_client *client, unsigned limit_ms);
+
 /* A remote call of module:function(args) on an Erlang node, for dist_client_rpc(). */
 struct dist_client_call {
 	const char *node;

@@ -67,8 +67,12 @@ struct dist_client *remote_open_for(const struct cli *c, const char *node)
 enum status remote_call_once(const struct cli *c, const struct remote_call *call, struct buf *ret)
 {
 	struct dist_client *client = remote_open_for(c, call->node);
-	const enum status st = client == NULL ? ST_CLOSED : remote_call_text(client, call, ret);
+	enum status st;
 
+	if (client == NULL)
+		return ST_CLOSED;
+	dist_client_limit_silence(client, REMOTE_SILENCE_MS);
+	st = remote_call_text(client, call, ret);
 	dist_client_close(client);
 	return st;
 }

@@ -13,6 +13,9 @@ struct dist_client;
 struct term;
 struct node_config;
 
+/* How long a node may send nothing at all. It leaves a command time to end within three seconds. */
+enum { REMOTE_SILENCE_MS = 2200 };
+
 /* Create an Erlang distribution client for calling cluster nodes with remote_call_text(). On
  * failure, prints the error to stderr and returns NULL. Release it with dist_client_close(). */
 struct dist_client *remote_open(const struct cli *c);
@@ -36,7 +39,8 @@ CHECKED enum status remote_call_text(struct dist_client *client, const struct re
                                      struct buf *ret);
 
 /* Like remote_call_text(), over a connection of its own. Unlike a shared client, this also reaches
- * all nodes of a cluster that runs on several loopback addresses. */
+ * all nodes of a cluster that runs on several loopback addresses. Returns ST_TIMEOUT if the node
+ * does not even answer pings for REMOTE_SILENCE_MS. Commands use it through survey.h. */
 CHECKED enum status remote_call_once(const struct cli *c, const struct remote_call *call,
                                      struct buf *ret);
 
