@@ -380,17 +380,12 @@ static void print_function_name(const struct cli_help *p)
 		(void)printf("%c", *c == '-' ? '_' : *c);
 }
 
-static void print_flags(const struct cli_help *p, const char *first)
+static void print_flags(const struct cli_flag *flag)
 {
-	for (size_t i = 0; i < p->n_commands; i++) {
-		const struct cli_command *cmd = &p->commands[i];
-
-		if (cmd->flags == NULL || !cli_command_starts_with(cmd, first))
-			continue;
-		for (const struct cli_flag *flag = cmd->flags; flag->name != NULL; flag++)
-			(void)printf("%s ", flag->name);
-	}
-	(void)printf("--help");
+	(void)printf("\t\tflags='");
+	for (; flag != NULL && flag->name != NULL; flag++)
+		(void)printf("%s ", flag->name);
+	(void)printf("--help'\n");
 }
 
 static void print_second_words(const struct cli_help *p, const char *first)
@@ -411,16 +406,28 @@ static bool get_new_first_word(const struct cli_help *p, const struct cli_comman
 	return cli_find_command(p, ret, NULL) == cmd;
 }
 
+/* Print the cases for "$verb $sub". The shell takes the first that matches, so those of complete
+ * names precede those that offer a second word. */
 static void print_cases(const struct cli_help *p)
 {
 	char word[WORD_SIZE];
 
 	for (size_t i = 0; i < p->n_commands; i++) {
-		if (!get_new_first_word(p, &p->commands[i], word))
+		const struct cli_command *cmd = &p->commands[i];
+
+		(void)printf("\t'%s%s)\n", cmd->name,
+		             cli_command_second_word(cmd) == NULL ? " '*" : "'");
+		print_flags(cmd->flags);
+		(void)printf("\t\t;;\n");
+	}
+	for (size_t i = 0; i < p->n_commands; i++) {
+		const struct cli_command *cmd = &p->commands[i];
+
+		if (cli_command_second_word(cmd) == NULL || !get_new_first_word(p, cmd, word))
 			continue;
-		(void)printf("\t%s)\n\t\tflags='", word);
-		print_flags(p, word);
-		(void)printf("'\n\t\tsubs='");
+		(void)printf("\t'%s '*)\n", word);
+		print_flags(NULL);
+		(void)printf("\t\tsubs='");
 		print_second_words(p, word);
 		(void)printf("'\n\t\t;;\n");
 	}
@@ -454,8 +461,8 @@ static void print_bash_completion(const struct cli_help *p)
 	             "\t\t\tsub=${COMP_WORDS[i]}\n"
 	             "\t\tfi\n"
 	             "\tdone\n"
-	             "\tcase $verb in\n"
-	             "\t'')\n\t\tflags='--help --version'\n\t\tsubs='");
+	             "\tcase \"$verb $sub\" in\n"
+	             "\t' ')\n\t\tflags='--help --version'\n\t\tsubs='");
 	print_commands(p);
 	(void)printf("'\n\t\t;;\n");
 	print_cases(p);
@@ -486,8 +493,8 @@ static void print_zsh_completion(const struct cli_help *p)
 	             "\t\t\tsub=${words[i]}\n"
 	             "\t\tfi\n"
 	             "\tdone\n"
-	             "\tcase $verb in\n"
-	             "\t'')\n\t\tflags='--help --version'\n\t\tsubs='");
+	             "\tcase \"$verb $sub\" in\n"
+	             "\t' ')\n\t\tflags='--help --version'\n\t\tsubs='");
 	print_commands(p);
 	(void)printf("'\n\t\t;;\n");
 	print_cases(p);

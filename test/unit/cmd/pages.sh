@@ -69,7 +69,7 @@ for program in erlmcp erlmcp-admin; do
 	cmp -s out out2
 	ok "$program: --help is help" $?
 	bad=0
-	for verb in $("$bin/$program" completion bash | sed -n "/^	'')/,/;;/s/.*subs='\(.*\)'/\1/p"); do
+	for verb in $("$bin/$program" completion bash | sed -n "/^	' ')/,/;;/s/.*subs='\(.*\)'/\1/p"); do
 		"$bin/$program" "$verb" --help >out 2>&1 && grep -q "$verb\|KEY\|_" out || bad=1
 	done
 	ok "$program: every command supports --help" $bad
@@ -108,6 +108,9 @@ ok "bash completes a subcommand" $?
 complete_bash erlmcp-admin timeline --j
 has_completion --json && ! has_completion --since
 ok "bash completes the flags of a command" $?
+complete_bash erlmcp-admin cluster leave --
+has_completion --when-safe && ! has_completion --standby
+ok "bash completes only the flags of a subcommand" $?
 complete_bash erlmcp-admin --data-dir=/x timeline --s
 has_completion --since
 ok "bash skips options" $?
@@ -125,6 +128,9 @@ if command -v zsh >/dev/null; then
 	complete_zsh erlmcp-admin timeline --
 	has_completion --since && has_completion --node
 	ok "zsh completes the flags of a command" $?
+	complete_zsh erlmcp-admin cluster leave --
+	has_completion --when-safe && ! has_completion --standby
+	ok "zsh completes only the flags of a subcommand" $?
 else
 	n=$((n + 1))
 	echo "ok $n - zsh completes # SKIP there is no zsh"
