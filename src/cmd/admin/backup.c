@@ -263,37 +263,37 @@ static int request_backup(struct cli *c, const char *path)
 	return CLI_FAILED;
 }
 
-int backup_command(struct cli *c, int argc, char **argv)
+int backup_command(struct cli *c, int, char **)
 {
 	char path[PATH_MAX + 256];
 	char cwd[PATH_MAX];
 	int code;
 
-	if (argc == 2 && strcmp(argv[0], "verify") == 0)
-		return verify_backup(c, argv[1]);
-	if ((argc == 2 && strcmp(argv[0], "salvage") == 0) ||
-	    (argc == 3 && strcmp(argv[0], "fetch") == 0)) {
+	if (c->n_args == 2 && strcmp(c->args[0], "verify") == 0)
+		return verify_backup(c, c->args[1]);
+	if ((c->n_args == 2 && strcmp(c->args[0], "salvage") == 0) ||
+	    (c->n_args == 3 && strcmp(c->args[0], "fetch") == 0)) {
 		code = cli_load_config(c, CLI_LOAD_OFFLINE);
 		if (code == CLI_OK)
-			code = save_backup(c, argv[1], argc == 3 ? argv[2] : NULL);
+			code = save_backup(c, c->args[1], c->n_args == 3 ? c->args[2] : NULL);
 		config_close(&c->config);
 		return code;
 	}
-	if (argc != 1) {
+	if (c->n_args != 1) {
 		(void)fprintf(stderr,
 		              "usage: %s backup [verify | salvage] FILE | backup fetch FILE NODE\n",
 		              c->program);
 		return CLI_USAGE;
 	}
 	/* Make the path absolute: the node writes the file and has its own working directory. */
-	if (argv[0][0] == '/')
+	if (c->args[0][0] == '/')
 		cwd[0] = '\0';
 	else if (getcwd(cwd, sizeof cwd - 1) == NULL)
 		return offline_fail(c,
 		                    "cannot determine the current directory: use an absolute path");
 	else
 		memcpy(cwd + strlen(cwd), "/", 2);
-	if (snprintf(path, sizeof path, "%s%s", cwd, argv[0]) >= PATH_MAX)
+	if (snprintf(path, sizeof path, "%s%s", cwd, c->args[0]) >= PATH_MAX)
 		return offline_fail(c, "the path is too long");
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)

@@ -74,14 +74,14 @@ static int wait_until_drained(struct cli *c)
 	return code;
 }
 
-int drain_command(struct cli *c, int argc, char **argv)
+int drain_command(struct cli *c, int, char **)
 {
-	const bool cancel = cli_has_flag(argc, argv, "--cancel");
+	const bool cancel = cli_flag_is_set(c, "--cancel");
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
 	if (code == CLI_OK)
 		code = cli_relay(c, cancel ? "drain-cancel" : "drain", NULL, 0, REQUEST_TIMEOUT_MS);
-	if (code == CLI_OK && !cancel && !cli_has_flag(argc, argv, "--no-wait"))
+	if (code == CLI_OK && !cancel && !cli_flag_is_set(c, "--no-wait"))
 		code = wait_until_drained(c);
 	config_close(&c->config);
 	return code;

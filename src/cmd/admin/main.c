@@ -85,14 +85,14 @@ static int watch_status(struct cli *c, bool json)
 	return ADMIN_SERVING;
 }
 
-static int show_cluster_status(struct cli *c, int argc, char **argv)
+static int show_cluster_status(struct cli *c, int, char **)
 {
-	const bool json = cli_has_flag(argc, argv, "--json");
+	const bool json = cli_flag_is_set(c, "--json");
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
 	if (code == CLI_OK)
-		code = cli_has_flag(argc, argv, "--watch") ? watch_status(c, json)
-		                                           : print_status(c, json);
+		code =
+		    cli_flag_is_set(c, "--watch") ? watch_status(c, json) : print_status(c, json);
 	config_close(&c->config);
 	return code;
 }
@@ -379,9 +379,8 @@ static const struct cli_command core_commands[] = {
      .details = "Never use it if a missing node already has a cluster, because it would create a "
                 "second one. Start the new nodes with ERLMCP_JOIN=voter instead.",
      .example = "--members erlmcp@node1,erlmcp@node2",
-     .max_args = 16,
      .flags = bootstrap_flags,
-     .run = members_command},
+     .run = members_bootstrap_command},
     {.name = "backup",
      .group = CLI_GROUP_RECOVER,
      .args = "[verify | salvage] FILE | fetch FILE NODE",

@@ -160,27 +160,6 @@ static int wait_for_change(struct cli *c, const char *const *args, size_t n, jso
 	return CLI_FAILED;
 }
 
-/* Split a comma-separated list of names in place and append them to args. Returns the new count. */
-static size_t split_names(char *list, const char *args[], size_t n)
-{
-	char *rest = list;
-	char *name;
-
-	while (n < ARGS_MAX && (name = strsep(&rest, ",")) != NULL) {
-		if (name[0] != '\0')
-			args[n++] = name;
-	}
-	return n;
-}
-
-/* Convert a subcommand to its API name in place: transfer-leader becomes transfer_leader. */
-static const char *to_api_name(char *name)
-{
-	for (char *dash = strchr(name, '-'); dash != NULL; dash = strchr(dash, '-'))
-		*dash = '_';
-	return name;
-}
-
 static bool completes_immediately(const char *function)
 {
 	return strcmp(function, "transfer_leader") == 0 || strcmp(function, "cancel") == 0 ||
@@ -273,30 +252,48 @@ static int change_and_wait(struct cli *c, const char *const *args, size_t n)
 	return code == CLI_OK ? wait_for_change(c, args, n, &status) : code;
 }
 
-int members_command(struct cli *c, int argc, char **argv)
+static int run_order(struct cli *c, const char *const *args, size_t n)
 {
-	const char *args[ARGS_MAX];
-	size_t n = 0;
-	bool waits;
+	const bool waits = !completes_immediately(args[0]) && !cli_flag_is_set(c, "--no-wait");
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
-	args[n++] = to_api_name(argv[0]);
-	for (int i = 1; i < argc && n < ARGS_MAX; i++) {
-		if (strncmp(argv[i], "--", 2) == 0)
-			continue;
-		if (strcmp(args[0], "bootstrap") == 0)
-			n = split_names(argv[i], args, n);
-		else
-			args[n++] = argv[i];
-	}
-	if (cli_has_flag(argc, argv, "--standby") && n < ARGS_MAX)
-		args[n++] = "standby";
-	waits = !completes_immediately(args[0]) && !cli_has_flag(argc, argv, "--no-wait");
-	if (code == CLI_OK && strcmp(args[0], "leave") == 0 &&
-	    cli_has_flag(argc, argv, "--when-safe"))
+	if (code == CLI_OK && cli_flag_is_set(c, "--when-safe"))
 		code = await_safe_removal(c, args, n);
 	if (code == CLI_OK)
 		code = waits ? change_and_wait(c, args, n) : submit_command(c, args, n);
 	config_close(&c->config);
 	return code;
+}
+
+int members_command(struct cli *c, int, char **)
+{
+	const bool is_transfer = strcmp(c->subcommand, "transfer-leader") == 0;
+	const char *args[ARGS_MAX] = {is_transfer ? "transfer_leader" : c->subcommand};
+	size_t n = 1;
+
+	for (size_t i = 0; i < c->n_args; i++)
+		args[n++] = c->args[i];
+	if (cli_flag_is_set(c, "--standby"))
+		args[n++] = "standby";
+	return run_order(c, args, n);
+}
+
+int members_bootstrap_command(struct cli *c, int, char **)
+{
+	AUTO_BUF names = buf_with_limit(SIZE_MAX);
+	const char *args[ARGS_MAX] = {"bootstrap"};
+	const char *list;
+	char *rest = NULL;
+	size_t n = 1;
+
+	for (size_t i = 0; (list = cli_flag_value_at(c, "--members", i)) != NULL; i++)
+		buf_printf(&names, "%s,", list);
+	buf_u8(&names, '\0');
+	for (const char *name = strtok_r((char *)names.base, ",", &rest);
+	     name != NULL && n < ARGS_MAX; name = strtok_r(NULL, ",", &rest))
+		args[n++] = name;
+	if (n > 1)
+		return run_order(c, args, n);
+	(void)fprintf(stderr, "usage: %s cluster bootstrap --members NODE,NODE...\n", c->program);
+	return CLI_USAGE;
 }

@@ -1,7 +1,6 @@
 #include "cmd/admin/metrics.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "node/cli/cli.h"
 #include "telemetry/metrics/metrics_table.h"
@@ -24,21 +23,15 @@ static int print_reference(void)
 	return code;
 }
 
-int metrics_command(struct cli *c, int argc, char **argv)
+int metrics_command(struct cli *c, int, char **)
 {
-	const char *args[1];
-	size_t n = 0;
 	int code;
 
-	if (cli_has_flag(argc, argv, "--reference"))
+	if (cli_flag_is_set(c, "--reference"))
 		return print_reference();
-	for (int i = 0; i < argc; i++) {
-		if (strncmp(argv[i], "--", 2) != 0 && n == 0)
-			args[n++] = argv[i];
-	}
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
-		code = cli_relay(c, "metrics", args, n, REQUEST_TIMEOUT_MS);
+		code = cli_relay(c, "metrics", c->args, c->n_args, REQUEST_TIMEOUT_MS);
 	config_close(&c->config);
 	return code;
 }

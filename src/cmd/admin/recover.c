@@ -11,6 +11,7 @@
 #include "erlang/net/blocking_client.h"
 #include "node/cli/cli.h"
 #include "node/cli/remote.h"
+#include "node/cli/text_table.h"
 #include "replication/store/store.h"
 
 enum { ERROR_MAX = 512 };
@@ -88,6 +89,8 @@ static bool is_returning_voter(const struct offline_log_info *log, const struct 
 
 static void show_members(const struct recovery_info *r, const struct probe_result *s)
 {
+	AUTO_TEXT_TABLE table = {.indent = 2, .is_compact = true, .min_widths = {40, 8}};
+
 	(void)printf("members:\n");
 	for (size_t i = 0; i < r->log.n_members; i++) {
 		const struct offline_member *m = &r->log.members[i];
@@ -99,8 +102,9 @@ static void show_members(const struct recovery_info *r, const struct probe_resul
 			continue;
 		else if (s->up[i])
 			state = "responding: must rejoin after recovery";
-		(void)printf("  %-40s %-8s %s\n", m->name, m->voter ? "voter" : "standby", state);
+		text_table_add_row(&table, m->name, m->voter ? "voter" : "standby", state);
 	}
+	text_table_print(&table);
 	(void)printf("%u of %u voters are available, quorum is %u\n\n", s->alive, s->voters,
 	             s->voters / 2 + 1);
 }
@@ -205,9 +209,9 @@ static int run_recovery(const struct cli *c, struct store *s, bool confirmed)
 	return CLI_OK;
 }
 
-int recover_command(struct cli *c, int argc, char **argv)
+int recover_command(struct cli *c, int, char **)
 {
-	const bool confirmed = cli_has_flag(argc, argv, "--yes");
+	const bool confirmed = cli_flag_is_set(c, "--yes");
 	struct store *s = NULL;
 	int code = cli_load_config(c, CLI_LOAD_OFFLINE);
 	int fd = -1;

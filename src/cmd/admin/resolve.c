@@ -435,20 +435,15 @@ static int open_and_resolve(const struct cli *c, const char *node, const char *k
 	return code;
 }
 
-int resolve_command(struct cli *c, int argc, char **argv)
+int resolve_command(struct cli *c, int, char **)
 {
-	const bool confirmed = cli_has_flag(argc, argv, "--yes");
-	const char *args[2] = {NULL, NULL};
-	size_t n = 0;
+	const bool confirmed = cli_flag_is_set(c, "--yes");
+	const char *keep = cli_flag_value(c, "--keep");
+	const char *node = c->args[0];
 	int code;
 
-	/* resolve NODE --keep THIS|THAT */
-	for (int i = 1; i < argc; i++) {
-		if (strncmp(argv[i], "--", 2) != 0 && n < 2)
-			args[n++] = argv[i];
-	}
-	if (n != 2 || !cli_has_flag(argc, argv, "--keep") || strchr(args[0], '@') == NULL ||
-	    (strcmp(args[1], "THIS") != 0 && strcmp(args[1], "THAT") != 0)) {
+	if (cli_flag_count(c, "--keep") != 1 || strchr(node, '@') == NULL ||
+	    (strcmp(keep, "THIS") != 0 && strcmp(keep, "THAT") != 0)) {
 		(void)fprintf(
 		    stderr,
 		    "usage: %s cluster resolve NODE --keep THIS|THAT [--yes]\n  NODE is a "
@@ -458,7 +453,7 @@ int resolve_command(struct cli *c, int argc, char **argv)
 	}
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
-		code = open_and_resolve(c, args[0], args[1], confirmed);
+		code = open_and_resolve(c, node, keep, confirmed);
 	config_close(&c->config);
 	return code;
 }

@@ -265,18 +265,13 @@ static int restore_backup(const struct cli *c, const char *path, bool dry_run)
 	return code;
 }
 
-int restore_command(struct cli *c, int argc, char **argv)
+int restore_command(struct cli *c, int, char **)
 {
-	const bool dry_run = cli_has_flag(argc, argv, "--dry-run");
-	const char *path = NULL;
+	const bool dry_run = cli_flag_is_set(c, "--dry-run");
 	int code = cli_load_config(c, CLI_LOAD_OFFLINE);
 
-	for (int i = 0; i < argc; i++) {
-		if (strncmp(argv[i], "--", 2) != 0)
-			path = argv[i];
-	}
 	if (code == CLI_OK)
-		code = path == NULL ? CLI_USAGE : restore_backup(c, path, dry_run);
+		code = restore_backup(c, c->args[0], dry_run);
 	config_close(&c->config);
 	return code;
 }

@@ -10,6 +10,7 @@
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/terminal.h"
+#include "node/cli/text_table.h"
 #include "replication/cluster/remedies.h"
 
 enum {
@@ -18,7 +19,6 @@ enum {
 	TERMINAL_INTERVAL_MS = 250,   /* refresh interval on a terminal */
 	LOG_INTERVAL_MS = 1000,       /* interval between lines when output is redirected */
 	BAR_WIDTH = 30,               /* leaves space for a name and numbers in 80 columns */
-	NAME_WIDTH_MIN = 24,          /* of the table, which then has 80 columns */
 	LINE_MAX_BYTES = 4096         /* sixteen members with long names */
 };
 
@@ -155,37 +155,24 @@ static void append_digests(const json_t *report, struct buf *b)
 	}
 }
 
-/* Return the width of the name column. Names are never cut, because those of pods can differ only
- * at the end. */
-static int name_width(const json_t *report)
-{
-	size_t width = NAME_WIDTH_MIN;
-	const json_t *node;
-	size_t i;
-
-	json_array_foreach (json_object_get(report, "nodes"), i, node) {
-		const size_t len = strlen(json_get_str(node, "node"));
-
-		width = len > width ? len : width;
-	}
-	return (int)width;
-}
-
-static void append_row(const json_t *node, int width, struct buf *b)
+static void add_row(struct text_table *table, const json_t *node)
 {
 	char index_text[24];
 
-	buf_printf(b, "%-*s %-11s", width, json_get_str(node, "node"), json_get_str(node, "state"));
-	if (is_state(node, "unknown"))
-		buf_printf(b, " %9.0f %7s %7s %7s %9s", number_field(node, "index"), "-", "-", "-",
-		           format_verified_index(node, index_text, sizeof index_text));
-	else if (!is_state(node, "unreachable") && !is_state(node, "silent") &&
-	         !is_state(node, "conflict"))
-		buf_printf(b, " %9.0f %7.0f %7.1f %7.1f %9s", number_field(node, "index"),
-		           number_field(node, "lag_entries"), number_field(node, "lag_bytes") / mib,
-		           number_field(node, "lag_s"),
-		           format_verified_index(node, index_text, sizeof index_text));
-	buf_u8(b, '\n');
+	text_table_add_row(table, json_get_str(node, "node"), json_get_str(node, "state"));
+	if (is_state(node, "unreachable") || is_state(node, "silent") || is_state(node, "conflict"))
+		return;
+	text_table_add_cellf(table, "%.0f", number_field(node, "index"));
+	if (is_state(node, "unknown")) {
+		text_table_add_cell(table, NULL);
+		text_table_add_cell(table, NULL);
+		text_table_add_cell(table, NULL);
+	} else {
+		text_table_add_cellf(table, "%.0f", number_field(node, "lag_entries"));
+		text_table_add_cellf(table, "%.1f", number_field(node, "lag_bytes") / mib);
+		text_table_add_cellf(table, "%.1f", number_field(node, "lag_s"));
+	}
+	text_table_add_cell(table, format_verified_index(node, index_text, sizeof index_text));
 }
 
 /* Append a warning if no quorum has confirmed this node, since its commit index may be stale. */
@@ -202,18 +189,21 @@ static void append_stale_warning(const json_t *report, struct buf *b)
 
 enum status sync_render_table(const struct buf *json, struct buf *b)
 {
+	/* With short names, the table has 80 columns. */
+	AUTO_TEXT_TABLE table = {.is_compact = true,
+	                         .min_widths = {24, 11, 9, 7, 7, 7, 9},
+	                         .is_right_aligned = {false, false, true, true, true, true, true}};
 	json_auto_t *report = parse_report(json);
 	const json_t *node;
 	size_t i;
-	int width;
 
 	if (report == NULL)
 		return ST_MALFORMED;
-	width = name_width(report);
-	buf_printf(b, "%-*s %-11s %9s %7s %7s %7s %9s\n", width, "Member", "State", "Index", "Lag",
-	           "Lag MiB", "Lag s", "Verified");
+	text_table_add_row(&table, "Member", "State", "Index", "Lag", "Lag MiB", "Lag s",
+	                   "Verified");
 	json_array_foreach (json_object_get(report, "nodes"), i, node)
-		append_row(node, width, b);
+		add_row(&table, node);
+	text_table_format(&table, b);
 	append_digests(report, b);
 	append_stale_warning(report, b);
 	if (has_conflict(report))
@@ -315,17 +305,17 @@ static int full_sync(struct cli *c, bool *ret_completed)
 	return response.exit_code;
 }
 
-int sync_command(struct cli *c, int argc, char **argv)
+int sync_command(struct cli *c, int, char **)
 {
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 	bool completed = true;
 
-	if (code == CLI_OK && cli_has_flag(argc, argv, "--full"))
+	if (code == CLI_OK && cli_flag_is_set(c, "--full"))
 		code = full_sync(c, &completed);
 	if (code == CLI_OK)
-		code = cli_has_flag(argc, argv, "--watch")
+		code = cli_flag_is_set(c, "--watch")
 		           ? watch_progress(c)
-		           : print_report(c, cli_has_flag(argc, argv, "--json"));
+		           : print_report(c, cli_flag_is_set(c, "--json"));
 	config_close(&c->config);
 	return code == CLI_OK && !completed ? CLI_FAILED : code;
 }

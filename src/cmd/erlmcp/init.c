@@ -15,6 +15,9 @@
 #include "node/cli/cli.h"
 #include "upstream/config/import.h"
 
+/* The only flag that is not passed on: the script reads the servers from its standard input. */
+#define SERVERS_FLAG "--config"
+
 /* Make the servers file at path the standard input, or an empty file if path is NULL. Returns the
  * exit code. */
 static int redirect_servers(const char *path)
@@ -70,43 +73,50 @@ static int exec_script(char **args)
 	return CLI_FAILED;
 }
 
-static bool is_script_option(const char *arg)
+/* The script would take a directory or host that starts with a dash for an option. */
+static bool has_valid_arguments(const struct cli *c)
 {
-	return strcmp(arg, "--name") == 0 || strcmp(arg, "--remove") == 0 ||
-	       strcmp(arg, "--restore") == 0;
+	for (size_t i = 0; i < c->n_args; i++) {
+		if (c->args[i][0] == '-')
+			return false;
+	}
+	return c->n_options == 0;
 }
 
-int run_init(struct cli *c, int argc, char **argv)
+/* Return a new vector for exec_script(). The caller frees it, and its strings from index 2 on. */
+static char **build_script_arguments(const struct cli *c)
 {
-	char **args = xcalloc((size_t)argc + 3, sizeof *args);
-	bool has_other_option = c->n_options > 0;
-	const char *servers = NULL;
-	bool has_directory = false;
-	int n_args = 2;
-	int code = CLI_USAGE;
+	char **args = (char **)xcalloc(2 + 2 * c->n_flags + c->n_args + 1, sizeof *args);
+	size_t n = 2;
 
-	for (int i = 0; i < argc; i++) {
-		const bool has_value = i + 1 < argc;
-
-		if (strcmp(argv[i], "--config") == 0 && has_value) {
-			servers = argv[++i];
-		} else if (is_script_option(argv[i]) && has_value) {
-			args[n_args++] = argv[i++];
-			args[n_args++] = argv[i];
-		} else if (argv[i][0] == '-') {
-			has_other_option = true;
-		} else {
-			has_directory = true;
-			args[n_args++] = argv[i];
-		}
+	for (size_t i = 0; i < c->n_flags; i++) {
+		if (strcmp(c->flags[i].name, SERVERS_FLAG) == 0)
+			continue;
+		args[n++] = xstrdup(c->flags[i].name);
+		args[n++] = xstrdup(c->flags[i].value);
 	}
-	if (has_other_option || !has_directory)
+	for (size_t i = 0; i < c->n_args; i++)
+		args[n++] = xstrdup(c->args[i]);
+	return args;
+}
+
+int run_init(struct cli *c, int, char **)
+{
+	char **args;
+	int code;
+
+	if (!has_valid_arguments(c)) {
 		(void)fprintf(stderr, "erlmcp: init: expected " INIT_ARGS
 		                      "; put other settings in erlmcp.env afterward\n");
-	else
-		code = redirect_servers(servers);
-	if (code == CLI_OK)
-		code = exec_script(args);
-	free(args);
+		return CLI_USAGE;
+	}
+	code = redirect_servers(cli_flag_value(c, SERVERS_FLAG));
+	if (code != CLI_OK)
+		return code;
+	args = build_script_arguments(c);
+	code = exec_script(args);
+	for (size_t i = 2; args[i] != NULL; i++)
+		free(args[i]);
+	free((void *)args);
 	return code;
 }

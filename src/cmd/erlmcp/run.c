@@ -160,12 +160,12 @@ static int refuse_root_for_other_user(struct cli *c)
 	return code;
 }
 
-/* Parse the arguments of a command that starts a node, and check that this user may do so. The
- * caller owns *ret_servers, which is NULL unless they contain a server's command. Returns the exit
- * code. */
-static int parse_arguments(struct cli *c, int argc, char **argv, json_t **ret_servers)
+/* Check the arguments of a command that starts a node, and that this user may do so. The caller
+ * owns *ret_servers, which is NULL unless they contain a server's command. Returns the exit code.
+ */
+static int prepare_start(struct cli *c, json_t **ret_servers)
 {
-	int code = upstream_command_parse(c, argc, argv, ret_servers);
+	int code = upstream_command_parse(c, ret_servers);
 
 	if (code == CLI_OK && geteuid() == 0)
 		code = refuse_root_for_other_user(c);
@@ -219,10 +219,10 @@ static bool needs_record(const struct cli *c)
 	return c->n_options > 0 || access(path, F_OK) == 0;
 }
 
-int run_foreground(struct cli *c, int argc, char **argv)
+int run_foreground(struct cli *c, int, char **)
 {
 	json_auto_t *servers = NULL;
-	int code = parse_arguments(c, argc, argv, &servers);
+	int code = prepare_start(c, &servers);
 
 	if (code == CLI_OK)
 		code = cli_load_config(c, CLI_LOAD_RUN);
@@ -443,10 +443,10 @@ static int start_daemon(struct cli *c, const json_t *servers)
 	return code;
 }
 
-int run_start(struct cli *c, int argc, char **argv)
+int run_start(struct cli *c, int, char **)
 {
 	json_auto_t *servers = NULL;
-	int code = parse_arguments(c, argc, argv, &servers);
+	int code = prepare_start(c, &servers);
 	pid_t pid;
 
 	if (code == CLI_OK)
@@ -487,12 +487,12 @@ static int stop_and_wait(struct cli *c, bool now)
 	return code;
 }
 
-int run_stop(struct cli *c, int argc, char **argv)
+int run_stop(struct cli *c, int, char **)
 {
 	int code = cli_load_config(c, CLI_LOAD_OFFLINE);
 
 	if (code == CLI_OK)
-		code = stop_and_wait(c, cli_has_flag(argc, argv, "--now"));
+		code = stop_and_wait(c, cli_flag_is_set(c, "--now"));
 	if (code == CLI_DOWN && serve_instance_is_addressed(c))
 		(void)fprintf(stderr, "erlmcp: to stop the running `erlmcp serve`, press Ctrl-C in "
 		                      "its terminal or send it SIGTERM\n");
@@ -602,16 +602,12 @@ static int stop_if_restartable(struct cli *c, bool now)
 	return stop_and_wait(c, now);
 }
 
-int run_restart(struct cli *c, int argc, char **argv)
+int run_restart(struct cli *c, int, char **)
 {
 	json_auto_t *servers = NULL;
-	int n_flags = 0;
-	int code;
+	int code = prepare_start(c, &servers);
 	pid_t pid;
 
-	while (n_flags < argc && strcmp(argv[n_flags], "--now") == 0)
-		n_flags++;
-	code = parse_arguments(c, argc - n_flags, argv + n_flags, &servers);
 	if (code == CLI_OK)
 		code = restore_start(c);
 	if (code == CLI_OK)
@@ -619,7 +615,7 @@ int run_restart(struct cli *c, int argc, char **argv)
 	if (code == CLI_OK)
 		code = cli_load_config(c, CLI_LOAD_RUN);
 	if (code == CLI_OK && lockfile_holder(c->config.values.data_dir, &pid) == ST_OK)
-		code = stop_if_restartable(c, n_flags > 0);
+		code = stop_if_restartable(c, cli_flag_is_set(c, "--now"));
 	if (code == CLI_OK)
 		code = start_daemon(c, servers);
 	config_close(&c->config);

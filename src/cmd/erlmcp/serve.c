@@ -262,28 +262,22 @@ static int check_options(const struct cli *c)
 	return CLI_OK;
 }
 
-int run_serve(struct cli *c, int argc, char **argv)
+int run_serve(struct cli *c, int, char **)
 {
 	struct local_cluster_config config = {.name = "serve", .log_level = "notice", .n_nodes = 1};
+	const char *nodes = cli_flag_value(c, "--nodes");
 	int code = check_options(c);
 
-	for (; argc > 0 && strcmp(argv[0], "--") != 0; argc -= 2, argv += 2) {
-		if (argc == 1 || strcmp(argv[0], "--nodes") != 0) {
-			(void)fprintf(stderr,
-			              "erlmcp: unexpected argument \"%s\": put -- before the "
-			              "server's command, and a number after --nodes\n",
-			              argv[0]);
-			return CLI_USAGE;
-		}
-		if (argv[1][0] < '1' || argv[1][0] > '0' + LOCAL_NODES_MAX || argv[1][1] != '\0') {
+	if (nodes != NULL) {
+		if (nodes[0] < '1' || nodes[0] > '0' + LOCAL_NODES_MAX || nodes[1] != '\0') {
 			(void)fprintf(stderr, "erlmcp: --nodes must be from 1 to %d\n",
 			              LOCAL_NODES_MAX);
 			return CLI_USAGE;
 		}
-		config.n_nodes = (unsigned)(argv[1][0] - '0');
+		config.n_nodes = (unsigned)(nodes[0] - '0');
 	}
 	if (code == CLI_OK)
-		code = upstream_command_parse(c, argc, argv, &config.servers);
+		code = upstream_command_parse(c, &config.servers);
 	if (code == CLI_OK)
 		code = run_local_cluster(c, &config);
 	json_decref(config.servers);

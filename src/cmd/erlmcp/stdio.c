@@ -30,15 +30,9 @@ enum {
 	TOKEN_FILE_MAX = 16 * 1024, /* the limit on a request's headers */
 };
 
-/* Values of the command-line options, or NULL. They point into argv. */
-struct stdio_options {
-	char *urls;
-	char *ca_file;
-	char *token_file;
-};
-
 struct bridge_driver {
-	struct stdio_options options;
+	const char *ca_file;    /* the value of --ca-file, or NULL */
+	const char *token_file; /* the value of --token-file, or NULL */
 	struct loop *loop;
 	struct bridge *bridge;
 	struct http_client *http;
@@ -69,7 +63,7 @@ static const char *load_token(const struct bridge_driver *d)
 	const char *problem;
 	AUTO_BUF token = buf_with_limit(TOKEN_FILE_MAX - 1);
 
-	if (text_file_read(d->options.token_file, &token, &problem) == ST_OK) {
+	if (text_file_read(d->token_file, &token, &problem) == ST_OK) {
 		while (token.len > 0 && isspace(token.base[token.len - 1]))
 			token.len--;
 		if (buf_text(&token) == NULL || buf_text(&token)[0] == '\0' ||
@@ -82,7 +76,7 @@ static const char *load_token(const struct bridge_driver *d)
 /* The previous token stays in use if the file is unusable, as it may be while it is replaced. */
 static void reload_token(const struct bridge_driver *d)
 {
-	if (d->options.token_file != NULL)
+	if (d->token_file != NULL)
 		(void)load_token(d);
 }
 
@@ -259,7 +253,7 @@ static int run_event_loop(struct bridge_driver *d)
 	                             .now_us = now_us,
 	                             .on_signal = on_signal};
 	const struct http_client_config http_config = {.connect_timeout_ms = CONNECT_TIMEOUT_MS,
-	                                               .ca_file = d->options.ca_file};
+	                                               .ca_file = d->ca_file};
 	const struct http_client_ops http = {
 	    .on_headers = on_headers, .on_body = on_body, .on_complete = on_request_complete};
 	const struct stdio_ops stdio = {.arg = d,
@@ -318,7 +312,7 @@ static int create_bridge(struct bridge_driver *d, char *urls, const char *token)
 	struct bridge_config config = {.urls = parts,
 	                               .n_urls = split_urls(urls, parts),
 	                               .token = token,
-	                               .renews_token = d->options.token_file != NULL};
+	                               .renews_token = d->token_file != NULL};
 	enum status st;
 
 	if (config.n_urls == 0)
@@ -333,44 +327,34 @@ static int create_bridge(struct bridge_driver *d, char *urls, const char *token)
 	return CLI_USAGE;
 }
 
-/* Parse the options into *ret. Returns false if they are not a valid combination. */
-static bool parse_options(const struct cli *c, int argc, char **argv, struct stdio_options *ret)
+static bool has_valid_options(const struct cli *c)
 {
-	for (int i = 0; i < argc; i += 2) {
-		char **value = NULL;
-
-		if (strcmp(argv[i], "--connect") == 0)
-			value = &ret->urls;
-		else if (strcmp(argv[i], "--ca-file") == 0)
-			value = &ret->ca_file;
-		else if (strcmp(argv[i], "--token-file") == 0)
-			value = &ret->token_file;
-		if (value == NULL || *value != NULL || i + 1 == argc)
+	for (size_t i = 0; i < c->n_flags; i++) {
+		if (cli_flag_count(c, c->flags[i].name) > 1)
 			return false;
-		*value = argv[i + 1];
 	}
-	return ret->urls != NULL ? !cli_has_option(c, "--state")
-	                         : ret->ca_file == NULL && ret->token_file == NULL;
+	if (cli_flag_is_set(c, "--connect"))
+		return !cli_has_option(c, "--state");
+	return c->n_flags == 0;
 }
 
-static int create_remote_bridge(struct bridge_driver *d)
+static int create_remote_bridge(struct bridge_driver *d, char *urls)
 {
-	const struct stdio_options *o = &d->options;
 	const char *token = getenv("ERLMCP_MCP_TOKEN");
 	const char *problem = NULL;
 	char error[TLS_ERROR_MAX];
 	int code;
 
-	if (o->ca_file != NULL && !tls_check_file(o->ca_file, error)) {
+	if (d->ca_file != NULL && !tls_check_file(d->ca_file, error)) {
 		(void)fprintf(stderr, "erlmcp: --ca-file %s\n", error);
 		return CLI_USAGE;
 	}
-	code = create_bridge(d, o->urls, token == NULL ? "" : token);
-	if (code == CLI_OK && o->token_file != NULL)
+	code = create_bridge(d, urls, token == NULL ? "" : token);
+	if (code == CLI_OK && d->token_file != NULL)
 		problem = load_token(d);
 	if (problem == NULL)
 		return code;
-	(void)fprintf(stderr, "erlmcp: cannot use --token-file %s: %s\n", o->token_file, problem);
+	(void)fprintf(stderr, "erlmcp: cannot use --token-file %s: %s\n", d->token_file, problem);
 	return CLI_USAGE;
 }
 
@@ -385,23 +369,29 @@ static int create_local_bridge(struct cli *c, struct bridge_driver *d)
 	                      : code;
 }
 
-int run_stdio(struct cli *c, int argc, char **argv)
+int run_stdio(struct cli *c, int, char **)
 {
-	struct bridge_driver d = {.exit_code = CLI_OK};
+	struct bridge_driver d = {.ca_file = cli_flag_value(c, "--ca-file"),
+	                          .token_file = cli_flag_value(c, "--token-file"),
+	                          .exit_code = CLI_OK};
+	char *urls = NULL;
 	int code;
 
-	if (!parse_options(c, argc, argv, &d.options)) {
+	if (!has_valid_options(c)) {
 		(void)fprintf(stderr,
 		              "usage: erlmcp stdio [--connect URL[,URL...] [--ca-file FILE] "
 		              "[--token-file FILE] | --state STATE]\n");
 		return CLI_USAGE;
 	}
-	code = d.options.urls != NULL ? create_remote_bridge(&d) : create_local_bridge(c, &d);
+	if (cli_flag_is_set(c, "--connect"))
+		urls = xstrdup(cli_flag_value(c, "--connect"));
+	code = urls != NULL ? create_remote_bridge(&d, urls) : create_local_bridge(c, &d);
 	if (code == CLI_OK)
 		code = run_event_loop(&d);
 	else
 		local_cluster_stop(&d.cluster);
 	bridge_free(d.bridge);
+	free(urls);
 	config_close(&c->config);
 	return code;
 }

@@ -6,9 +6,9 @@
 
 struct cli;
 
-/* Build an "mcpServers" document with the command as its only server and no name prefix. argv is
- * empty or starts with "--". The caller owns *ret, which is NULL if there is no command. Returns
- * CLI_OK, or CLI_USAGE after printing an error. */
-int upstream_command_parse(const struct cli *c, int argc, char **argv, json_t **ret);
+/* Build an "mcpServers" document with the command in c->args as its only server and no name prefix.
+ * The caller owns *ret, which is NULL if there is no command. Returns CLI_OK, or CLI_USAGE after
+ * printing an error. */
+int upstream_command_parse(const struct cli *c, json_t **ret);
 
 #endif

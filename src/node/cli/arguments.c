@@ -135,8 +135,10 @@ static void refuse_option(const struct cli *c, const struct cli_command *cmd, co
 	char option[SPELLING_WORD_MAX];
 	const char *name = option + 2;
 	const char *meant = NULL;
+	bool is_setting;
 
 	(void)snprintf(option, sizeof option, "%.*s", (int)strcspn(word, "="), word);
+	is_setting = config_option_is_known(name) || strcmp(option, "--dir") == 0;
 	if (is_long_option(option))
 		meant = find_nearest_flag(cmd, name);
 	if (meant == NULL && is_long_option(option) && !cmd->no_settings &&
@@ -148,9 +150,11 @@ static void refuse_option(const struct cli *c, const struct cli_command *cmd, co
 	else if (is_declared)
 		(void)fprintf(stderr, "unknown option %s; it belongs to `%s %s`\n", option,
 		              c->program, owner->name);
-	else if (cmd->group == CLI_GROUP_ERLANG &&
-	         (config_option_is_known(name) || strcmp(option, "--dir") == 0))
+	else if (is_setting && cmd->group == CLI_GROUP_ERLANG)
 		(void)fprintf(stderr, "option %s must precede the command\n", option);
+	else if (is_setting && cmd->group == CLI_GROUP_RUN)
+		(void)fprintf(stderr, "unknown option %s; put settings in erlmcp.env afterward\n",
+		              option);
 	else if (meant != NULL)
 		(void)fprintf(stderr, "unknown option %s; did you mean --%s?\n", option, meant);
 	else

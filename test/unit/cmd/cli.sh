@@ -99,6 +99,10 @@ status --verbose|erlmcp-admin help status
 --since 1d calls|--since must follow the command
 apply rules.json|write --servers rules.json or --rules rules.json
 status now|too many arguments
+cluster demote erlmcp@10.0.0.1 --when-safe|unknown option --when-safe; it belongs to `erlmcp-admin cluster leave`
+cluster bootstrap --members ,|cluster bootstrap --members NODE,NODE...
+cluster resolve erlmcp@10.0.0.1 --keep THIS --keep THAT|--keep THIS|THAT
+apply --rules rules.json --forc|did you mean --force?
 EOF
 for program in erlmcp erlmcp-admin; do
 	"$bin/$program" help | awk '/^  [a-z]/ { print $1 }' | sort -u >"$home/$program.commands"
