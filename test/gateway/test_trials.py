@@ -255,6 +255,15 @@ def test_name_conflicts():
         assert 'tool set "s": name conflict' in apply(
             lab, None, "--servers", str(path), "--dry-run"
         )
+        tool_set = {"upstreams": {"a": {"tools": [f"typo{n}" for n in range(18)]}}}
+        path.write_text(json.dumps({"mcpServers": servers, "toolSets": {"s": tool_set}}))
+        apply(lab, None, "--servers", str(path))
+        for form in (), ("--json",):
+            wait_until(
+                lambda: "and 2 more" in lab.nodes[0].admin("upstreams", *form, code=None).stdout,
+                30,
+                "the warnings that are left out are counted",
+            )
 
 
 def test_what_blocks_a_change():

@@ -28,8 +28,19 @@ PRINTF(2, 3) static void add_warning(json_t *warnings, const char *format, ...)
 	va_start(args, format);
 	(void)vsnprintf(text, sizeof text, format, args);
 	va_end(args);
-	if (json_array_size(warnings) < WARNINGS_MAX)
-		(void)json_array_append_new(warnings, json_text(text));
+	(void)json_array_append_new(warnings, json_text(text));
+}
+
+static void cut_warnings(json_t *warnings)
+{
+	const size_t n = json_array_size(warnings);
+
+	if (n <= WARNINGS_MAX)
+		return;
+	while (json_array_size(warnings) > WARNINGS_MAX)
+		(void)json_array_remove(warnings, json_array_size(warnings) - 1);
+	add_warning(warnings, "and %zu more; fix the first %d to see them", n - WARNINGS_MAX,
+	            WARNINGS_MAX);
 }
 
 /* A pattern also counts if it names URIs that a template covers. */
@@ -131,6 +142,7 @@ static json_t *inspect_tool_set(const struct upstream_set *set, const char *name
 	upstream_view_select_sessionless(&sessionless, false);
 	for (size_t i = 1; i < view.n && i < sessionless.n; i++) /* the first is the node's own */
 		find_unmatched(&view.sources[i], &sessionless.sources[i], warnings);
+	cut_warnings(warnings);
 	free(sessionless.sources);
 	free(view.sources);
 	return json_pack("{s:i, s:i, s:i, s:i, s:o}", "tools", counts[CATALOG_TOOL], "resources",

@@ -8,8 +8,9 @@ struct upstream_set;
 
 /* Return the status of each tool set, before access rules, as {NAME: {"tools": COUNT, "resources":
  * COUNT, "prompts": COUNT, "conflicts": COUNT, "warnings": [TEXT, ...]}}. The warnings start with
- * those about the conflicts. A set that is invalid has only {"error": TEXT}. Logs the warnings that
- * are not in previous, an earlier result or NULL. Returns a new reference. */
+ * those about the conflicts. If there are too many, the last one counts those that are left out. A
+ * set that is invalid has only {"error": TEXT}. Logs the warnings that are not in previous, an
+ * earlier result or NULL. Returns a new reference. */
 json_t *tool_sets_inspect(const struct upstream_set *set, const json_t *previous);
 
 #endif
