@@ -71,9 +71,14 @@ def test_pruned_history(node):
     applied, outdated = show(node, "--rules"), show(node, "--rules")
     grant(node, applied, "bob")
     fresh = show(node, "--rules")
+    assert node.admin("history").stderr == ""
     for i in range(HISTORY_MAX):
         change_servers(node, str(i))
     assert min(history(node)) == 4
+    for form in (), ("--json",):
+        assert (
+            f"more revisions than the {HISTORY_MAX} listed" in node.admin("history", *form).stderr
+        )
     assert '- rules: {"users": ["bob"]' in grant(node, outdated, "eve", code=CONFLICT)
     grant(node, fresh, "carl", "--dry-run")
     grant(node, applied, "carl")

@@ -10,6 +10,7 @@ import select
 import shutil
 import signal
 import subprocess
+import time
 
 import pytest
 
@@ -346,7 +347,7 @@ def test_confirmation():
 
 def test_mixed_cluster():
     """the previous release checks changes, and keeps the marks in the history"""
-    lab = Cluster()
+    lab = Cluster().with_secrets_key()
     new, old, _ = lab.nodes
     old.release = previous_release()
     with lab.serve("notes"):
@@ -357,9 +358,42 @@ def test_mixed_cluster():
         new.admin("rollback")
         old.admin("apply", *lab.rules("bob"))
         assert (
-            "rollback to 1" in old.admin("history").output
+            "rollback to 2" in old.admin("history").output
             and "forced" in new.admin("history").output
         )
+        rules = lab.save({"rules": [{"users": ["bob"], "upstreams": ["notes", "x" * 70]}]})
+        warning = f'warning: rule 1: "{"x" * 70}" in "upstreams" matches nothing'
+        for node in old, new:
+            done = new.admin("apply", "--node", node.name, "--rules", rules, "--dry-run")
+            assert warning in done.stdout
+
+
+@pytest.mark.timing
+@pytest.mark.default_timeouts
+def test_frozen_members():
+    """reports end within three seconds, and name the members that are missing from them"""
+
+    def report(command):
+        start = time.monotonic()
+        output = local.admin(*command.split(), code=None).output
+        assert time.monotonic() - start < 3, command
+        return output
+
+    commands = "upstreams", "key list", "user show ann", "secret list", "home list", "history"
+    with Cluster().with_secrets_key().serve("notes") as lab:
+        local, *others = lab.nodes
+        for node in others:
+            node.pause()
+        report("key list")  # before the node knows that it has lost its quorum
+        assert others[0].name in report(f"history --node {others[0].name}")
+        for command in *commands, "pin notes --file -":
+            output = report(command)
+            assert all(node.name in output for node in others), command
+        local.pause()
+        for command in commands:
+            assert local.name in report(command), command
+        for node in lab.nodes:
+            node.cont()
 
 
 def test_full_disk():

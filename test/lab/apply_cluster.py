@@ -58,4 +58,4 @@ class Cluster(Audited, Gateway):
 
 
 def history(node):
-    return [entry["number"] for entry in json.loads(node.admin("history", "--json").output)]
+    return [entry["number"] for entry in json.loads(node.admin("history", "--json").stdout)]

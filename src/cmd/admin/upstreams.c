@@ -5,6 +5,7 @@
 
 #include "cmd/admin/upstreams.h"
 #include "erlang/term/term.h"
+#include "lib/base/alloc.h"
 #include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
@@ -14,10 +15,11 @@
 #include "node/cli/remote.h"
 #include "node/cli/service.h"
 #include "node/cli/status.h"
+#include "node/cli/survey.h"
+#include "node/cli/text_table.h"
 
-enum { REQUEST_TIMEOUT_MS = 3000, RESPONSE_MAX = 1 << 20, DURATION_TEXT_MAX = 32 };
-enum { REACHABLE_TIMEOUT_MS = 10000 }; /* for a member that is known to be running */
-enum { DETAILED_MAX = 10 };            /* more upstreams than this are summarized in a table */
+enum { REQUEST_TIMEOUT_MS = 10000, DURATION_TEXT_MAX = 32 };
+enum { DETAILED_MAX = 10 }; /* more upstreams than this are summarized in a table */
 enum { CONFIG_POLL_MS = 250, CONFIG_WAIT_MS = 3000 };
 enum { UPDATE_POLL_MS = 250, UPDATE_POLLS = 15 * 60 * 4, UPDATE_SILENT_POLLS = 30 * 4 };
 
@@ -151,25 +153,37 @@ static void print_node_totals(struct buf *b, const char *node, const json_t *lis
 		           json_get_int(limits, "node_memory_max_bytes") >> 20);
 }
 
+/* Lines of details separate the nodes' rows, so each is a table of its own. */
+static void print_node_summary(struct formatter *p, const char *node, const json_t *u)
+{
+	const long long clients = json_get_int(u, "clients");
+	const long long restarts = json_get_int(u, "restarts");
+	const char *state = is_failing(u) && !has_failed(u) ? "failing" : json_get_str(u, "state");
+	AUTO_TEXT_TABLE table = {
+	    .indent = 2, .is_compact = true, .has_color = p->color, .min_widths = {24, 10, 9}};
+	AUTO_BUF load = buf_with_limit(SIZE_MAX);
+	char duration[DURATION_TEXT_MAX];
+
+	buf_printf(&load, "%lld client%s", clients, clients == 1 ? "" : "s");
+	print_latency(&load, u);
+	if (restarts > 0)
+		buf_printf(&load, ", exited %lld time%s", restarts, restarts == 1 ? "" : "s");
+	text_table_add_row(&table, node);
+	text_table_add_colored(&table, has_failed(u) || is_failing(u) ? "31" : "32", state);
+	text_table_add_cell(&table,
+	                    format_duration_field(u, "state_ms", duration, sizeof duration));
+	text_table_add_cell(&table, buf_text(&load));
+	text_table_format(&table, p->out);
+}
+
 /* Print the status line of one upstream on one node, followed by the reason if it has failed. */
 static void print_node_row(struct formatter *p, const char *node, const json_t *u)
 {
 	struct buf *b = p->out;
-	char duration[DURATION_TEXT_MAX];
-	const long long clients = json_get_int(u, "clients");
 	const long long restarts = json_get_int(u, "restarts");
 	const char *cause = json_get_str(u, "failing_cause");
-	const char *state = is_failing(u) && !has_failed(u) ? "failing" : json_get_str(u, "state");
 
-	buf_printf(b, "  %-24s ", node);
-	format_colored(p, has_failed(u) || is_failing(u) ? "31" : "32", state);
-	buf_printf(b, "%*s %-9s", (int)(10 - strlen(state)), "",
-	           format_duration_field(u, "state_ms", duration, sizeof duration));
-	buf_printf(b, " %lld client%s%s", clients, clients == 1 ? "" : "s", "");
-	print_latency(b, u);
-	if (restarts > 0)
-		buf_printf(b, ", exited %lld time%s", restarts, restarts == 1 ? "" : "s");
-	buf_printf(b, "\n");
+	print_node_summary(p, node, u);
 	if (has_failed(u)) {
 		buf_printf(b, "      ");
 		format_wrapped(p, json_get_str(u, "why"), 6, 6);
@@ -325,22 +339,29 @@ static struct upstream_summary summarize(json_t *by_node, const char *name)
 	return sum;
 }
 
-static void print_table(struct formatter *p, json_t *by_node, const json_t *upstreams)
+static void print_summaries(struct formatter *p, json_t *by_node, const json_t *upstreams)
 {
+	AUTO_TEXT_TABLE table = {.is_compact = true,
+	                         .has_color = p->color,
+	                         .min_widths = {26, 10, 5, 7, 7, 7},
+	                         .is_right_aligned = {[2] = true, true, true, true}};
 	const json_t *u;
 	size_t i;
 
-	buf_printf(p->out, "%-26s %-10s %5s %7s %7s %7s\n", "UPSTREAM", "STATE", "TOOLS", "CLIENTS",
-	           "CALLS", "FAILED");
+	text_table_add_row(&table, "UPSTREAM", "STATE", "TOOLS", "CLIENTS", "CALLS", "FAILED");
 	json_array_foreach (upstreams, i, u) {
 		const struct upstream_summary sum = summarize(by_node, json_get_str(u, "name"));
 
-		buf_printf(p->out, "%-26s ", json_get_str(u, "name"));
-		format_colored(p, sum.unhealthy ? "31" : "32", sum.state);
-		buf_printf(p->out, "%*s %5lld %7lld %7lld %7lld%s\n", 10 - (int)strlen(sum.state),
-		           "", sum.tools, sum.clients, sum.recent_calls, sum.recent_failures,
-		           sum.unsandboxed ? "  no sandbox" : "");
+		text_table_add_row(&table, json_get_str(u, "name"));
+		text_table_add_colored(&table, sum.unhealthy ? "31" : "32", sum.state);
+		text_table_add_cellf(&table, "%lld", sum.tools);
+		text_table_add_cellf(&table, "%lld", sum.clients);
+		text_table_add_cellf(&table, "%lld", sum.recent_calls);
+		text_table_add_cellf(&table, "%lld", sum.recent_failures);
+		if (sum.unsandboxed)
+			text_table_add_cell(&table, " no sandbox");
 	}
+	text_table_format(&table, p->out);
 	buf_printf(
 	    p->out,
 	    "Calls are those of the last 5 min. `erlmcp-admin upstreams NAME` has details.\n\n");
@@ -376,7 +397,7 @@ static bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
 	size_t i;
 
 	if (is_summarized)
-		print_table(&p, by_node, upstreams);
+		print_summaries(&p, by_node, upstreams);
 	json_array_foreach (upstreams, i, u) {
 		const struct upstream_summary sum = summarize(by_node, json_get_str(u, "name"));
 
@@ -397,69 +418,68 @@ static bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
 
 /* --- Querying nodes -------------------------------------------------------------------------- */
 
-static void query_node(const struct cli *c, const char *node, int timeout_ms, json_t *by_node)
+/* Call erlmcp_upstreams:FUNCTION on the members, with name as its argument unless that is NULL. */
+static void call_members(struct survey *survey, const char *function, const char *name)
 {
-	const struct remote_call call = {.node = node,
-	                                 .module = "erlmcp_upstreams",
-	                                 .function = "list",
-	                                 .timeout_ms = timeout_ms};
-	json_t *list = NULL;
-	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
+	const struct term *argument = name == NULL ? NULL : term_binary(&arena, name, strlen(name));
 
-	if (remote_call_once(c, &call, &b) == ST_OK)
-		list = json_parse(buf_view(&b));
-	(void)json_object_set_new(by_node, node, list == NULL ? json_null() : list);
+	if (arena.failed)
+		abort_for_lack_of_memory();
+	(void)survey_ask(survey, &(struct remote_call){.module = "erlmcp_upstreams",
+	                                               .function = function,
+	                                               .args = &argument,
+	                                               .n_args = argument != NULL,
+	                                               .timeout_ms = REQUEST_TIMEOUT_MS});
 }
 
-/* Collect the upstreams of every member known to the local node or, if it is down, of every member
- * in the configuration. The caller owns the result. */
-static json_t *query_all_nodes(struct cli *c)
+/* Return a new object that maps each member to its upstreams, or to null if it did not respond. */
+static json_t *query_upstreams(struct survey *survey)
 {
-	const struct node_config *v = &c->config.values;
 	json_t *by_node = json_object();
-	const json_t *m;
-	size_t i;
-	json_auto_t *status = remote_local_status(c);
 
-	if (json_get_bool(status, "http_port_busy"))
+	if (json_get_bool(survey->status, "http_port_busy"))
 		(void)fprintf(stderr,
 		              "%s: this node serves no MCP: its HTTP port was already in use when "
 		              "it started. Choose another with %s\n",
-		              c->program,
-		              service_is_addressed(c) ? "ERLMCP_HTTP_PORT, and run " SERVICE_RESTART
-		                                      : "`erlmcp restart --port PORT`");
-	json_array_foreach (json_object_get(status, "members"), i, m) {
-		const char *name = json_get_str(m, "name");
+		              survey->cli->program,
+		              service_is_addressed(survey->cli)
+		                  ? "ERLMCP_HTTP_PORT, and run " SERVICE_RESTART
+		                  : "`erlmcp restart --port PORT`");
+	SURVEY_EACH (member, survey)
+		member->is_skipped = member->is_local && survey->status != NULL;
+	call_members(survey, "list", NULL);
+	SURVEY_EACH (member, survey) {
+		json_t *list = member->is_skipped
+		                   ? json_incref(json_object_get(survey->status, "upstreams"))
+		                   : json_parse(buf_view(&member->reply));
 
-		if (strcmp(name, json_get_str(status, "node")) == 0)
-			(void)json_object_set(by_node, name, json_object_get(status, "upstreams"));
-		else
-			query_node(c, name,
-			           json_get_bool(m, "heard") ? REACHABLE_TIMEOUT_MS
-			                                     : REQUEST_TIMEOUT_MS,
-			           by_node);
+		(void)json_object_set_new(by_node, member->name, list == NULL ? json_null() : list);
 	}
-	for (i = 0; status == NULL && i < v->n_expected; i++)
-		query_node(c, v->expected[i], REQUEST_TIMEOUT_MS, by_node);
 	return by_node;
 }
 
 /* --- Configuration --------------------------------------------------------------------------- */
 
-static json_t *query_config(struct cli *c, const char *node)
+/* Return a new object with the configuration of each member that has responded so far. status is
+ * that of the local node, or NULL. */
+static json_t *query_configs(struct survey *survey, const json_t *status)
 {
-	const struct remote_call call = {.node = node,
-	                                 .module = "erlmcp_upstreams",
-	                                 .function = "configuration",
-	                                 .timeout_ms = REACHABLE_TIMEOUT_MS};
-	json_auto_t *status =
-	    strcmp(node, c->config.values.node_name) == 0 ? remote_local_status(c) : NULL;
-	json_t *config = json_incref(json_object_get(status, "upstream_config"));
-	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
+	json_t *local = json_object_get(status, "upstream_config");
+	json_t *configs = json_object();
 
-	if (config == NULL && remote_call_once(c, &call, &b) == ST_OK)
-		config = json_parse(buf_view(&b));
-	return config;
+	SURVEY_EACH (member, survey)
+		member->is_skipped =
+		    survey_is_missing(member) || (member->is_local && local != NULL);
+	call_members(survey, "configuration", NULL);
+	SURVEY_EACH (member, survey) {
+		if (member->is_local && local != NULL)
+			(void)json_object_set(configs, member->name, local);
+		else if (member->outcome == SURVEY_REPLIED)
+			(void)json_object_set_new(configs, member->name,
+			                          json_parse(buf_view(&member->reply)));
+	}
+	return configs;
 }
 
 /* Return whether the digests in configs, which maps node names to configurations, differ. */
@@ -492,29 +512,33 @@ static bool has_revision(json_t *configs)
 	return false;
 }
 
-/* Return a new object with the configuration of each node that responds. Nodes report the digest of
- * a new revision at different moments, so a difference is given time to disappear. */
-static json_t *query_configs(struct cli *c, json_t *by_node)
+static bool has_timed_out(const struct survey *survey)
 {
-	json_t *configs = json_object();
-	const char *node;
-	json_t *list;
-
-	for (int waited_ms = 0;; waited_ms += CONFIG_POLL_MS) {
-		json_object_foreach (by_node, node, list) {
-			const bool responds = waited_ms == 0
-			                          ? !json_is_null(list)
-			                          : json_object_get(configs, node) != NULL;
-
-			if (responds &&
-			    json_object_set_new(configs, node, query_config(c, node)) != 0)
-				(void)json_object_del(configs, node);
-		}
-		if (waited_ms >= CONFIG_WAIT_MS || !has_revision(configs) ||
-		    !configs_differ(configs))
-			return configs;
-		(void)poll(NULL, 0, CONFIG_POLL_MS);
+	SURVEY_EACH (member, survey) {
+		if (member->has_timed_out)
+			return true;
 	}
+	return false;
+}
+
+/* Like query_configs(). Nodes report the digest of a new revision at different moments, so a
+ * difference is given time to disappear, unless a silent member has already used that time. */
+static json_t *await_configs(struct survey *survey)
+{
+	json_t *configs = query_configs(survey, survey->status);
+
+	for (int waited_ms = 0; waited_ms < CONFIG_WAIT_MS; waited_ms += CONFIG_POLL_MS) {
+		json_auto_t *status = NULL;
+
+		if (!has_revision(configs) || !configs_differ(configs) || has_timed_out(survey))
+			break;
+		(void)poll(NULL, 0, CONFIG_POLL_MS);
+		if (survey->status != NULL)
+			status = remote_local_status(survey->cli);
+		json_decref(configs);
+		configs = query_configs(survey, status);
+	}
+	return configs;
 }
 
 static void print_tool_set(struct buf *b, const char *name, const json_t *status)
@@ -611,10 +635,10 @@ static void attach_config(json_t *upstream, json_t *config)
 /* Append the digest and any load error of each node's configuration to b, and add them to its
  * upstreams in by_node. Returns false if there is an error or a difference, or if one is missing.
  */
-static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
+static bool report_configs(struct survey *survey, json_t *by_node, struct buf *b)
 {
 	json_auto_t *findings = json_object();
-	json_auto_t *configs = query_configs(c, by_node);
+	json_auto_t *configs = await_configs(survey);
 	const bool differ = configs_differ(configs);
 	bool valid = true;
 	const char *node;
@@ -663,47 +687,38 @@ static const json_t *find_package(const json_t *by_node, const char *node, const
 	return json_is_object(package) ? package : NULL;
 }
 
-/* Returns the ticket of the update, or 0 after printing why the node does not perform it. */
-static long long request_update(const struct cli *c, const json_t *by_node, const char *node,
-                                const char *name)
+/* Returns the ticket of the update, or 0 after printing why the member does not perform it. */
+static long long read_ticket(struct survey_member *member, const json_t *by_node, const char *name)
 {
-	const struct term *argument;
-	const struct remote_call call = {.node = node,
-	                                 .module = "erlmcp_upstreams",
-	                                 .function = "update",
-	                                 .args = &argument,
-	                                 .n_args = 1,
-	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
-	const json_t *list = json_object_get(by_node, node);
+	const json_t *list = json_object_get(by_node, member->name);
 	const char *problem = "the node is not responding; repeat this command when it is back";
 	long long ticket = 0;
-	AUTO_ARENA arena = arena_with_limit(RESPONSE_MAX);
-	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
 
-	argument = term_binary(&arena, name, strlen(name));
 	if (json_is_array(list) && find_upstream(list, name) == NULL)
 		problem = "no such upstream; `erlmcp-admin upstreams` lists them";
-	else if (json_is_array(list) && find_package(by_node, node, name) == NULL)
+	else if (json_is_array(list) && member->is_skipped)
 		problem = "the node does not install this upstream; see doc/guides/sandbox.md";
-	else if (argument != NULL && remote_call_once(c, &call, &b) == ST_OK &&
-	         buf_text(&b) != NULL)
-		ticket = strtoll(buf_text(&b), NULL, 10);
+	else if (!member->is_skipped && buf_text(&member->reply) != NULL)
+		ticket = strtoll(buf_text(&member->reply), NULL, 10);
 	if (ticket == 0)
-		printf("%s: not updated: %s\n", node, problem);
+		printf("%s: not updated: %s\n", member->name, problem);
 	return ticket;
 }
 
 /* Wait for one node's update, and print its outcome. Returns whether it succeeded. */
-static bool await_update(const struct cli *c, json_t *by_node, const char *node, const char *name,
-                         long long ticket)
+static bool await_update(struct cli *c, const char *node, const char *name, long long ticket)
 {
+	json_auto_t *by_node = NULL;
 	const json_t *package;
 	unsigned silent = 0;
-	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 	bool ok;
 
 	for (unsigned polls = 0;; polls++) {
-		query_node(c, node, REQUEST_TIMEOUT_MS, by_node);
+		AUTO_SURVEY survey = survey_of_node(c, node);
+
+		json_decref(by_node);
+		by_node = query_upstreams(&survey);
 		package = find_package(by_node, node, name);
 		if (json_get_int(package, "updated") >= ticket)
 			break;
@@ -722,67 +737,60 @@ static bool await_update(const struct cli *c, json_t *by_node, const char *node,
 	return ok;
 }
 
-static int update_all_nodes(struct cli *c, const char *name)
+static int update_members(struct survey *survey, const json_t *by_node, const char *name)
 {
-	int code = cli_load_config(c, CLI_LOAD_CONNECT);
-	json_auto_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
 	json_auto_t *tickets = json_object();
+	int code = survey->n == 0 ? CLI_DOWN : CLI_OK;
 	const char *node;
-	json_t *value;
+	json_t *ticket;
 
-	if (code == CLI_OK && json_object_size(by_node) == 0)
-		code = CLI_DOWN;
-	json_object_foreach (by_node, node, value)
-		(void)json_object_set_new(tickets, node,
-		                          json_integer(request_update(c, by_node, node, name)));
-	json_object_foreach (tickets, node, value) {
-		if (json_integer_value(value) == 0 ||
-		    !await_update(c, by_node, node, name, json_integer_value(value)))
+	SURVEY_EACH (member, survey)
+		member->is_skipped = find_package(by_node, member->name, name) == NULL;
+	call_members(survey, "update", name);
+	SURVEY_EACH (member, survey)
+		(void)json_object_set_new(tickets, member->name,
+		                          json_integer(read_ticket(member, by_node, name)));
+	json_object_foreach (tickets, node, ticket) {
+		if (json_integer_value(ticket) == 0 ||
+		    !await_update(survey->cli, node, name, json_integer_value(ticket)))
 			code = CLI_FAILED;
 	}
-	config_close(&c->config);
 	return code;
 }
 
 /* --- Restarting ------------------------------------------------------------------------------ */
 
-/* list has the node's upstreams. Prints the outcome, and returns whether it succeeded. */
-static bool restart_on_node(const struct cli *c, const char *node, const json_t *list,
-                            const char *name)
+/* Return why the member has not restarted the upstream, or "" if it has. list has its upstreams. */
+static const char *find_restart_problem(struct survey_member *member, const json_t *list)
 {
-	AUTO_ARENA arena = arena_with_limit(RESPONSE_MAX);
-	const struct term *argument = term_binary(&arena, name, strlen(name));
-	const struct remote_call call = {node, "erlmcp_upstreams",  "restart", &argument,
-	                                 1,    REACHABLE_TIMEOUT_MS};
-	AUTO_BUF problem = buf_with_limit(RESPONSE_MAX);
-
 	if (!json_is_array(list))
-		buf_printf(&problem, "the node is not responding");
-	else if (find_upstream(list, name) == NULL)
-		buf_printf(&problem, "no such upstream; `erlmcp-admin upstreams` lists them");
-	else if (argument == NULL || remote_call_once(c, &call, &problem) != ST_OK)
-		buf_printf(&problem, "the node is not responding, or runs an earlier release");
-	if (problem.len > 0)
-		printf("%s: not restarted: %s\n", node, buf_text(&problem));
-	else
-		printf("%s: restarting; calls in progress finish first\n", node);
-	return problem.len == 0;
+		return "the node is not responding";
+	if (member->is_skipped)
+		return "no such upstream; `erlmcp-admin upstreams` lists them";
+	if (survey_is_missing(member) || buf_text(&member->reply) == NULL)
+		return "the node is not responding";
+	return buf_text(&member->reply);
 }
 
-static int restart_all_nodes(struct cli *c, const char *name)
+static int restart_members(struct survey *survey, const json_t *by_node, const char *name)
 {
-	int code = cli_load_config(c, CLI_LOAD_CONNECT);
-	json_auto_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
-	const char *node;
-	json_t *list;
+	int code = survey->n == 0 ? CLI_DOWN : CLI_OK;
 
-	if (code == CLI_OK && json_object_size(by_node) == 0)
-		code = CLI_DOWN;
-	json_object_foreach (by_node, node, list) {
-		if (!restart_on_node(c, node, list, name))
+	SURVEY_EACH (member, survey)
+		member->is_skipped =
+		    find_upstream(json_object_get(by_node, member->name), name) == NULL;
+	call_members(survey, "restart", name);
+	SURVEY_EACH (member, survey) {
+		const char *problem =
+		    find_restart_problem(member, json_object_get(by_node, member->name));
+
+		if (problem[0] == '\0') {
+			printf("%s: restarting; calls in progress finish first\n", member->name);
+		} else {
+			printf("%s: not restarted: %s\n", member->name, problem);
 			code = CLI_FAILED;
+		}
 	}
-	config_close(&c->config);
 	return code;
 }
 
@@ -812,54 +820,56 @@ static bool select_upstream(const struct cli *c, json_t *by_node, const char *na
 }
 
 /* name is NULL for all upstreams, along with the nodes' totals and configurations. */
-static int print_report(struct cli *c, const char *name, bool as_json)
+static int print_report(struct survey *survey, json_t *by_node, const char *name)
 {
-	json_auto_t *by_node = query_all_nodes(c);
 	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 	const char *node;
 	json_t *list;
 	bool healthy;
 
-	if (name != NULL && !select_upstream(c, by_node, name))
+	if (name != NULL && !select_upstream(survey->cli, by_node, name))
 		return CLI_FAILED;
 	healthy = upstreams_format_report(by_node, cli_use_color(stdout), &b);
 	if (name == NULL) {
 		json_object_foreach (by_node, node, list)
 			print_node_totals(&b, node, list);
-		healthy &= report_configs(c, by_node, &b);
+		healthy &= report_configs(survey, by_node, &b);
 	}
-	if (as_json)
+	if (cli_flag_is_set(survey->cli, "--json"))
 		(void)json_dumpf(by_node, stdout, JSON_INDENT(2) | JSON_ENSURE_ASCII);
 	else
 		(void)fwrite(b.base, 1, b.len, stdout);
 	return healthy ? CLI_OK : CLI_FAILED;
 }
 
-static int show_all_nodes(struct cli *c, const char *name, bool as_json)
+static int run_on_members(struct cli *c, bool updates, bool restarts)
 {
-	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+	AUTO_SURVEY survey = survey_of_members(c);
+	json_auto_t *by_node = query_upstreams(&survey);
 
-	if (code == CLI_OK)
-		code = print_report(c, name, as_json);
-	config_close(&c->config);
-	return code;
+	if (updates)
+		return update_members(&survey, by_node, c->args[1]);
+	if (restarts)
+		return restart_members(&survey, by_node, c->args[1]);
+	return print_report(&survey, by_node, c->args[0]);
 }
 
-int upstreams_show(struct cli *c, int argc, char **argv)
+int upstreams_show(struct cli *c, int, char **)
 {
-	const bool as_json = cli_has_flag(argc, argv, "--json");
-	const int n_names = argc - (int)as_json;
+	const bool as_json = cli_flag_is_set(c, "--json");
+	const bool updates = c->n_args > 0 && strcmp(c->args[0], "update") == 0;
+	const bool restarts = c->n_args > 0 && strcmp(c->args[0], "restart") == 0 && !as_json;
+	int code;
 
-	if (argc == 2 && strcmp(argv[0], "update") == 0)
-		return update_all_nodes(c, argv[1]);
-	if (argc == 2 && !as_json && strcmp(argv[0], "restart") == 0)
-		return restart_all_nodes(c, argv[1]);
-	if (n_names == 0)
-		return show_all_nodes(c, NULL, as_json);
-	if (n_names == 1 && strcmp(argv[0], "update") != 0 &&
-	    (as_json || strcmp(argv[0], "restart") != 0))
-		return show_all_nodes(c, argv[strcmp(argv[0], "--json") == 0 ? 1 : 0], as_json);
-	(void)fprintf(stderr, "usage: %s upstreams [UPSTREAM] [--json] | update|restart UPSTREAM\n",
-	              c->program);
-	return CLI_USAGE;
+	if ((c->n_args == 2) != (updates || restarts) || (updates && as_json)) {
+		(void)fprintf(stderr,
+		              "usage: %s upstreams [UPSTREAM] [--json] | update|restart UPSTREAM\n",
+		              c->program);
+		return CLI_USAGE;
+	}
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	if (code == CLI_OK)
+		code = run_on_members(c, updates, restarts);
+	config_close(&c->config);
+	return code;
 }

@@ -145,7 +145,9 @@ struct change {
 	int64_t rejection_us; /* when it stops waiting for more obstacles; 0 before the first */
 	struct buf report;
 	size_t description_start; /* in report */
-	struct buf missed;        /* as in struct revision_change_result */
+	size_t description_line;  /* as in struct revision_change_result */
+	size_t description_lines;
+	struct buf missed; /* as in struct revision_change_result */
 };
 
 struct revision_changes {
@@ -421,6 +423,8 @@ static void finish(struct change *change)
 	    .number = change->base,
 	    .error = change->error,
 	    .report = report == NULL ? "warning: the report is too long\n" : report,
+	    .description_line = change->description_line,
+	    .description_lines = change->description_lines,
 	    .checked = change->checked,
 	    .fingerprint = change->fingerprint,
 	    .missed = missed == NULL ? "" : missed};
@@ -709,19 +713,31 @@ static void on_committed(void *arg, enum status st, uint64_t number)
 	finish_ended_changes(change->gw);
 }
 
-static void describe_change(struct change *change, const struct buf *preview)
+static size_t count_lines(const struct buf *text)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < text->len; i++)
+		n += text->base[i] == '\n';
+	return n;
+}
+
+static void describe_change(struct change *change, const struct review *review)
 {
 	json_t *servers = change->proposed[REVISION_SERVERS];
 	json_t *replaced = change->replaced[REVISION_SERVERS];
 
 	obstacles_describe_grants(&change->obstacles, &change->report);
+	change->description_line = count_lines(&change->report);
 	if (is_rollback(change))
 		buf_printf(&change->report, "rollback from revision %" PRIu64 " to %" PRIu64 "\n",
 		           change->base, change->request.target);
 	if (servers != NULL)
 		revision_difference(REVISION_SERVERS, replaced != NULL ? replaced : json_null(),
 		                    servers, &change->report);
-	buf_bytes(&change->report, preview->base, preview->len);
+	buf_bytes(&change->report, review->description.base, review->description.len);
+	change->description_lines = count_lines(&change->report) - change->description_line;
+	buf_bytes(&change->report, review->warnings.base, review->warnings.len);
 }
 
 /* A rule may name a server that does not exist yet, but a near miss would deny all of its calls. */
@@ -844,7 +860,7 @@ static void conclude_review(struct change *change, struct review *review)
 	if (change->policy.runs_trials)
 		(void)json_object_set_new(change->checked, node_name(change->gw), json_true());
 	if (change->policy.has_description)
-		describe_change(change, &review->description);
+		describe_change(change, review);
 	if (change->request.dry_run) {
 		end_change(change, CHANGE_APPLIED);
 		return;

@@ -84,6 +84,10 @@ struct revision_change_result {
 	const json_t *checked; /* its keys are the names of the nodes that have accepted it */
 	uint64_t fingerprint;  /* of what the node serves if there is no revision; otherwise 0 */
 	const char *missed;    /* lines that follow error: other obstacles, or missed changes */
+
+	/* The lines of report that describe the differences. All others are warnings. */
+	size_t description_line; /* the first one, from 0 */
+	size_t description_lines;
 };
 
 /* Receives the result of revision_change_start(). */

@@ -337,7 +337,8 @@ bool revision_preview_find_ineffective(const struct revision_preview *preview, s
 	return tool_check_find_ineffective(&check, ret);
 }
 
-void revision_preview_describe(const struct revision_preview *preview, struct buf *ret)
+void revision_preview_describe(const struct revision_preview *preview, struct buf *ret,
+                               struct buf *ret_warnings)
 {
 	const struct configuration *before = &preview->before;
 	const struct configuration *after = &preview->after;
@@ -350,10 +351,10 @@ void revision_preview_describe(const struct revision_preview *preview, struct bu
 	access_diff_describe(
 	    &(struct access_diff_input){&before->view, before->document, before->rules},
 	    &(struct access_diff_input){&after->view, after->document, after->rules}, ret);
-	describe_unmatched_rules(preview, ret);
+	describe_unmatched_rules(preview, ret_warnings);
 	/* With other servers, the rules that stay need another look too. */
 	if (preview->changes_servers)
 		check.in_force = NULL;
 	tool_check_warn(&check, warnings);
-	append_warnings(warnings, ret);
+	append_warnings(warnings, ret_warnings);
 }

@@ -26,10 +26,11 @@ void revision_preview_free(struct revision_preview *preview);
 void revision_preview_cancel(struct revision_preview *preview);
 
 /* Append lines to ret that compare the current and the proposed configuration: the servers that are
- * added, removed and restarted, the changes of access (access_diff.h), the rules that match nothing
- * or do not fit their tools, and the stored tokens and connections that would stop working.
- * Can take seconds. Any thread. */
-void revision_preview_describe(const struct revision_preview *preview, struct buf *ret);
+ * added, removed and restarted, the changes of access (access_diff.h), and the stored tokens and
+ * connections that would stop working. Append lines to ret_warnings about the rules that match
+ * nothing or do not fit their tools. Can take seconds. Any thread. */
+void revision_preview_describe(const struct revision_preview *preview, struct buf *ret,
+                               struct buf *ret_warnings);
 
 /* Append the warnings of `erlmcp validate` about a borrowed servers document, which may be NULL.
  * check_all includes the write paths that are already in force. */

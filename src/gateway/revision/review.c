@@ -12,6 +12,7 @@ void review_run(struct review *review)
 	review->has_run = true;
 	buf_init(&review->problem, SIZE_MAX);
 	buf_init(&review->description, SIZE_MAX);
+	buf_init(&review->warnings, SIZE_MAX);
 	if (review->checks_confinement &&
 	    revision_preview_find_ineffective(review->preview, &review->problem)) {
 		review->has_ineffective_rule = true;
@@ -19,7 +20,7 @@ void review_run(struct review *review)
 	}
 	review->lockout = lockout_check(review->lockout_input, &review->problem);
 	if (review->wants_description)
-		revision_preview_describe(review->preview, &review->description);
+		revision_preview_describe(review->preview, &review->description, &review->warnings);
 }
 
 void review_close(struct review *review)
@@ -28,5 +29,6 @@ void review_close(struct review *review)
 	json_decref(review->lockout_input);
 	buf_close(&review->problem);
 	buf_close(&review->description);
+	buf_close(&review->warnings);
 	*review = (struct review){0};
 }

@@ -22,6 +22,7 @@ struct review {
 	enum lockout lockout;
 	struct buf problem;     /* describes that rule, or else the lockout */
 	struct buf description; /* from revision_preview_describe() */
+	struct buf warnings;    /* likewise */
 };
 
 /* Fill in the results. Any thread. */

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "lib/base/array.h"
 #include "lib/base/printable.h"
@@ -44,6 +45,25 @@ const char *format_duration_field(const json_t *j, const char *key, char *ret, s
 		return format_duration_ms(json_number_value(v), ret, cap);
 	(void)snprintf(ret, cap, "-");
 	return ret;
+}
+
+const char *format_minute(long long time_ms, char *ret, size_t cap)
+{
+	const time_t seconds = (time_t)(time_ms / 1000);
+	struct tm utc;
+
+	if (gmtime_r(&seconds, &utc) == NULL || strftime(ret, cap, "%Y-%m-%dT%H:%MZ", &utc) == 0)
+		(void)snprintf(ret, cap, "-");
+	return ret;
+}
+
+void format_joined(const json_t *texts, const char *separator, struct buf *b)
+{
+	for (size_t i = 0; i < json_array_size(texts); i++) {
+		const char *text = json_string_value(json_array_get(texts, i));
+
+		buf_printf(b, "%s%s", i > 0 ? separator : "", text != NULL ? text : "?");
+	}
 }
 
 void format_colored(const struct formatter *p, const char *code, const char *s)

@@ -27,6 +27,12 @@ const char *format_duration_ms(double ms, char *ret, size_t cap);
 /* Format a byte count in decimal units (kB, MB, GB), as disk vendors do. Returns ret. */
 const char *format_disk_size(double bytes, char *ret, size_t cap);
 
+/* Format a Unix time in milliseconds to the minute, as in "2026-12-01T03:10Z". Returns ret. */
+const char *format_minute(long long time_ms, char *ret, size_t cap);
+
+/* Append the strings of a JSON array, which may be NULL, to b, with separator between them. */
+void format_joined(const json_t *texts, const char *separator, struct buf *b);
+
 /* Append s to the output. If color is enabled, apply the SGR color code (ISO 6429), such as
  * "31;1". */
 void format_colored(const struct formatter *p, const char *code, const char *s);

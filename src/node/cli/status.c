@@ -4,9 +4,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "config/config.h"
 #include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "node/cli/format.h"
+#include "node/cli/text_table.h"
 
 /* Append the table of cluster members to the status page. Replication lag is shown only if
  * lag_known is true, meaning that the queried node knows the current commit index. */
@@ -22,7 +24,6 @@ static void status_print_alarms(const struct formatter *p);
 static bool status_member_is_stalled(const json_t *member);
 
 enum {
-	MATRIX_MAX = 16,      /* maximum cluster size */
 	LINE_MAX_BYTES = 600, /* fits a sentence with two long node names */
 	TEXT_MAX = 1024 * 1024,
 	LIMIT_WARN_PERCENT = 80, /* report a limit once its usage exceeds this */
@@ -318,31 +319,36 @@ static void render_connectivity(const struct formatter *p)
 	const json_t *members = json_object_get(p->status, "members");
 	const json_t *edges = json_object_get(p->status, "edges");
 	const size_t n = json_array_size(members);
+	AUTO_TEXT_TABLE table = {.is_compact = true, .min_widths = {2}, .is_right_aligned = {true}};
 
-	if (n < 2 || n > MATRIX_MAX)
+	static_assert((int)MEMBERS_MAX < (int)TEXT_TABLE_COLUMNS_MAX, "each member has a column");
+	if (n < 2 || n > MEMBERS_MAX)
 		return;
 	if (is_fully_connected(edges, n)) {
 		buf_printf(p->out, "\nAll members can reach each other.\n");
 		return;
 	}
 	buf_printf(p->out,
-	           "\nConnectivity: row N shows which members are reachable from member N\n  ");
-	for (size_t from = 0; from < n; from++)
-		buf_printf(p->out, "%4zu", from + 1);
-	for (size_t to = 0; to < n; to++) {
-		buf_printf(p->out, "\n%2zu", to + 1);
-		for (size_t from = 0; from < n; from++)
-			buf_printf(
-			    p->out, "%4s",
-			    from == to
-			        ? "."
-			        : edge_label(
-			              p, find_edge(
-			                     edges,
-			                     json_get_str(json_array_get(members, from), "name"),
-			                     json_get_str(json_array_get(members, to), "name"))));
+	           "\nConnectivity: row N shows which members are reachable from member N\n");
+	text_table_add_row(&table, " ");
+	for (size_t column = 1; column <= n; column++) {
+		table.min_widths[column] = 3;
+		table.is_right_aligned[column] = true;
+		text_table_add_cellf(&table, "%zu", column);
 	}
-	buf_u8(p->out, '\n');
+	for (size_t row = 0; row < n; row++) {
+		const char *to = json_get_str(json_array_get(members, row), "name");
+
+		text_table_add_row_of(&table, NULL, 0);
+		text_table_add_cellf(&table, "%zu", row + 1);
+		for (size_t i = 0; i < n; i++) {
+			const char *from = json_get_str(json_array_get(members, i), "name");
+
+			text_table_add_cell(
+			    &table, i == row ? "." : edge_label(p, find_edge(edges, from, to)));
+		}
+	}
+	text_table_format(&table, p->out);
 	render_link_failures(p);
 }
 
@@ -380,27 +386,28 @@ static void render_limits(const struct formatter *p)
 {
 	const json_t *list = json_object_get(p->status, "limits");
 	const json_t *limit;
-	bool any = false;
+	AUTO_TEXT_TABLE table = {.indent = 3, .is_compact = true, .min_widths = {19}};
 	size_t i;
 
 	json_array_foreach (list, i, limit) {
 		const long long max = json_get_int(limit, "limit");
 		const long long used = json_get_int(limit, "in_use");
 		const long long rejected = json_get_int(limit, "refused");
+		AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 		if (rejected == 0 && used * 100 <= max * LIMIT_WARN_PERCENT)
 			continue;
-		buf_printf(p->out, "%s   %-20s", any ? "" : "\nLimits\n",
-		           json_get_str(limit, "name"));
-		any = true;
 		if (json_is_integer(json_object_get(limit, "in_use")))
-			buf_printf(p->out, "%lld of %lld in use", used, max);
+			buf_printf(&text, "%lld of %lld in use", used, max);
 		else
-			buf_printf(p->out, "at most %lld", max);
+			buf_printf(&text, "at most %lld", max);
 		if (rejected > 0)
-			buf_printf(p->out, "; rejected or closed since startup: %lld", rejected);
-		buf_u8(p->out, '\n');
+			buf_printf(&text, "; rejected or closed since startup: %lld", rejected);
+		text_table_add_row(&table, json_get_str(limit, "name"), buf_text(&text));
 	}
+	if (table.n_cells > 0)
+		buf_printf(p->out, "\nLimits\n");
+	text_table_format(&table, p->out);
 }
 
 static json_t *parse_status(const struct buf *json)
@@ -488,10 +495,7 @@ bool cli_status_print_cluster(const struct buf *json, bool color)
 
 /* Member table, version line and alarm list of the status output. */
 
-enum {
-	STATE_WIDTH = 11,     /* fits "not storing" */
-	ALARM_LINE_MAX = 600, /* fits a sentence with two long node names */
-};
+enum { ALARM_LINE_MAX = 600 }; /* fits a sentence with two long node names */
 
 /* All output numbers the members in name order. The number is followed by "!" if the member has
  * active alarms, or by "*" if it is the queried node. */
@@ -516,21 +520,6 @@ static bool status_member_is_stalled(const json_t *member)
 {
 	return cli_status_has_alarm(json_object_get(member, "report"), "http_stalled") &&
 	       is_reachable(member);
-}
-
-/* Return the width of the name column. With up to 19 characters, the table fits in 80 columns. */
-static int name_width(const json_t *members)
-{
-	const json_t *m;
-	size_t width = strlen("Member");
-	size_t i;
-
-	json_array_foreach (members, i, m) {
-		const size_t len = strlen(json_get_str(m, "name"));
-
-		width = len > width ? len : width;
-	}
-	return (int)width;
 }
 
 /* Return the text for the State column: the state that the member reports or, if it is unreachable,
@@ -570,16 +559,15 @@ static const char *role_label(const json_t *m)
 	return strcmp(role, "learner") == 0 ? "standby" : role;
 }
 
-static void print_integer_cell(const struct formatter *p, const json_t *j, const char *key,
-                               int width)
+static void add_integer_cell(struct text_table *table, const json_t *j, const char *key)
 {
 	if (json_is_integer(json_object_get(j, key)))
-		buf_printf(p->out, " %*lld", width, json_get_int(j, key));
+		text_table_add_cellf(table, "%lld", json_get_int(j, key));
 	else
-		buf_printf(p->out, " %*s", width, "-");
+		text_table_add_cell(table, NULL);
 }
 
-static void print_clock_cell(const struct formatter *p, const json_t *m)
+static void add_clock_cell(struct text_table *table, const json_t *m)
 {
 	const json_t *v = json_object_get(m, "wall_offset_ms");
 	const double ms = json_number_value(v);
@@ -588,17 +576,17 @@ static void print_clock_cell(const struct formatter *p, const json_t *m)
 	if (json_is_number(v) && !json_get_bool(m, "self"))
 		(void)snprintf(text, sizeof text, ms > -1000 && ms < 1000 ? "%+.0f ms" : "%+.0f s",
 		               ms > -1000 && ms < 1000 ? ms : ms / 1000);
-	buf_printf(p->out, " %7s", text);
+	text_table_add_cell(table, text);
 }
 
-static void print_disk_cell(const struct formatter *p, const json_t *report)
+static void add_disk_cell(struct text_table *table, const json_t *report)
 {
 	const json_t *v = json_object_get(report, "disk_free_bytes");
 	char text[32] = "-";
 
 	if (json_is_integer(v))
 		(void)format_disk_size(json_number_value(v), text, sizeof text);
-	buf_printf(p->out, " %6s", text);
+	text_table_add_cell(table, text);
 }
 
 static int member_mark(const json_t *member, const json_t *report)
@@ -608,40 +596,43 @@ static int member_mark(const json_t *member, const json_t *report)
 	return json_get_bool(member, "self") ? '*' : ' ';
 }
 
-/* Print one table row. lag_known is true if the queried node knows the commit index. */
-static void print_member_row(const struct formatter *p, const json_t *m, size_t number, int width,
-                             bool lag_known)
+/* lag_known is true if the queried node knows the commit index. */
+static void add_member_row(struct text_table *table, const json_t *status, const json_t *m,
+                           size_t number, bool lag_known)
 {
 	const json_t *report = is_reachable(m) ? json_object_get(m, "report") : NULL;
-	const int mark = member_mark(m, report);
 	char state_text[32];
-	const char *state = state_label(p->status, m, state_text);
-	const size_t len = strlen(state);
+	const char *state = state_label(status, m, state_text);
 
-	buf_printf(p->out, "%2zu%c%-*s", number, mark, width, json_get_str(m, "name"));
-	buf_printf(p->out, " %-9s ", role_label(m));
-	format_colored(p, is_reachable(m) ? format_state_color(state) : "31;1", state);
-	buf_printf(p->out, "%*s", (int)(len < STATE_WIDTH ? STATE_WIDTH - len : 0), "");
-	print_integer_cell(p, is_reachable(m) ? m : NULL, "stored", 7);
-	print_integer_cell(p, lag_known && is_reachable(m) ? m : NULL, "lag", 3);
-	print_disk_cell(p, report);
-	print_clock_cell(p, m);
-	print_integer_cell(p, report, "sessions", 8);
-	buf_u8(p->out, '\n');
+	text_table_add_row_of(table, NULL, 0);
+	text_table_add_cellf(table, "%2zu%c%s", number, member_mark(m, report),
+	                     json_get_str(m, "name"));
+	text_table_add_cell(table, role_label(m));
+	text_table_add_colored(table, is_reachable(m) ? format_state_color(state) : "31;1", state);
+	add_integer_cell(table, is_reachable(m) ? m : NULL, "stored");
+	add_integer_cell(table, lag_known && is_reachable(m) ? m : NULL, "lag");
+	add_disk_cell(table, report);
+	add_clock_cell(table, m);
+	add_integer_cell(table, report, "sessions");
 }
 
+/* With names of up to 19 characters, the table fits in 80 columns. */
 static void status_print_members(const struct formatter *p, bool lag_known)
 {
-	const json_t *members = json_object_get(p->status, "members");
-	const int width = name_width(members);
+	AUTO_TEXT_TABLE table = {.is_compact = true,
+	                         .has_color = p->color,
+	                         .width_max = NODE_NAME_MAX,
+	                         .min_widths = {0, 9, 11, 7, 3, 6, 7, 8},
+	                         .is_right_aligned = {[3] = true, true, true, true, true}};
 	const json_t *m;
 	size_t i;
 
-	buf_printf(p->out, "\n   %-*s", width, "Member");
-	buf_printf(p->out, " %-9s %-*s %7s %3s %6s %7s %8s\n", "Role", STATE_WIDTH, "State",
-	           "Stored", "Lag", "Disk", "Clock", "Sessions");
-	json_array_foreach (members, i, m)
-		print_member_row(p, m, i + 1, width, lag_known);
+	text_table_add_row(&table, "   Member", "Role", "State", "Stored", "Lag", "Disk", "Clock",
+	                   "Sessions");
+	json_array_foreach (json_object_get(p->status, "members"), i, m)
+		add_member_row(&table, p->status, m, i + 1, lag_known);
+	buf_u8(p->out, '\n');
+	text_table_format(&table, p->out);
 }
 
 static void status_print_versions(const struct formatter *p)
@@ -765,6 +756,23 @@ static void alarm_print(const struct formatter *p, const json_t *alarm)
 	format_wrapped(p, line, 6, 0);
 }
 
+/* A member's report has only its first alarms, and counts the others. */
+static void print_cut_of_alarms(const struct formatter *p, const json_t *member)
+{
+	const json_t *report = json_object_get(member, "report");
+	const struct list_cut cut = {.items = "alarms",
+	                             .shown = json_array_size(json_object_get(report, "alarms")),
+	                             .option = "`erlmcp-admin status` on that node"};
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	if (json_get_int(report, "n_alarms") <= (json_int_t)cut.shown)
+		return;
+	buf_printf(&text, "On %s, ", json_get_str(member, "name"));
+	list_cut_describe(&cut, &text);
+	if (buf_text(&text) != NULL)
+		format_wrapped(p, buf_text(&text), 0, 0);
+}
+
 static void status_print_alarms(const struct formatter *p)
 {
 	json_auto_t *all = json_array();
@@ -779,4 +787,8 @@ static void status_print_alarms(const struct formatter *p)
 	}
 	json_array_foreach (all, i, m)
 		alarm_print(p, m);
+	json_array_foreach (json_object_get(p->status, "members"), i, m) {
+		if (!json_get_bool(m, "self") && is_reachable(m))
+			print_cut_of_alarms(p, m);
+	}
 }

@@ -8,6 +8,7 @@
 #include "lib/base/json_text.h"
 #include "lib/os/thread.h"
 #include "node/cli/cli.h"
+#include "node/cli/status.h"
 
 enum { PROMPT_STATUS_MS = 300, PROBE_TIMEOUT_MS = 10000 };
 
@@ -162,10 +163,35 @@ struct survey survey_of_members(struct cli *c)
 	for (i = 0; i < probe.n; i++) {
 		struct survey_member *member = find_member(&survey, probe.members[i].name);
 
-		if (member != NULL && probe.members[i].outcome == SURVEY_SILENT)
+		if (member != NULL && probe.members[i].outcome == SURVEY_SILENT) {
 			member->outcome = SURVEY_SILENT;
+			member->has_timed_out = probe.members[i].has_timed_out;
+		}
 	}
 	return survey;
+}
+
+bool survey_local_responds(struct cli *c)
+{
+	AUTO_SURVEY survey = survey_of_members(c);
+	const bool has_quorum = cli_status_has_quorum(survey.status);
+	const json_t *member;
+	size_t i;
+
+	json_array_foreach (json_object_get(survey.status, "members"), i, member) {
+		if (!has_quorum && !json_get_bool(member, "self") &&
+		    !json_get_bool(member, "heard"))
+			(void)fprintf(stderr, "%s: this node cannot reach %s\n", c->program,
+			              json_get_str(member, "name"));
+	}
+	return survey.status != NULL;
+}
+
+int survey_connect_local(struct cli *c)
+{
+	const int code = cli_load_config(c, CLI_LOAD_CONNECT);
+
+	return code == CLI_OK && !survey_local_responds(c) ? CLI_DOWN : code;
 }
 
 void survey_close(struct survey *survey)

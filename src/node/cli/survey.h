@@ -57,6 +57,12 @@ struct survey {
 struct survey survey_of_members(struct cli *c);
 /* Return a survey of one node, with its full name. */
 struct survey survey_of_node(struct cli *c, const char *node);
+/* Return false after printing an error if the local node is down or frozen, long before a request
+ * to it would time out. For a report that only this node gives. If it has no quorum, also
+ * print the members that it cannot reach. */
+bool survey_local_responds(struct cli *c);
+/* Like cli_load_config() with CLI_LOAD_CONNECT, but return CLI_DOWN unless it responds. */
+int survey_connect_local(struct cli *c);
 /* Add a node, unless the survey has it, and return it. Earlier pointers to members become invalid.
  */
 struct survey_member *survey_add(struct survey *survey, const char *node);

@@ -78,12 +78,13 @@ void text_table_add_note(struct text_table *table, const char *text)
 
 static void measure_columns(const struct text_table *table, int ret[TEXT_TABLE_COLUMNS_MAX])
 {
+	const int width_max = table->width_max != 0 ? table->width_max : TEXT_TABLE_WIDTH_MAX;
+
 	memcpy(ret, table->min_widths, sizeof table->min_widths);
 	for (size_t i = 0; i < table->n_cells; i++) {
 		const struct text_table_cell *cell = &table->cells[i];
 
-		if (!cell->is_note && cell->width > ret[cell->column] &&
-		    cell->width <= TEXT_TABLE_WIDTH_MAX)
+		if (!cell->is_note && cell->width > ret[cell->column] && cell->width <= width_max)
 			ret[cell->column] = cell->width;
 	}
 }
@@ -127,16 +128,24 @@ void text_table_print(const struct text_table *table)
 	(void)fputs(buf_text(&text), stdout);
 }
 
+void list_cut_describe(const struct list_cut *cut, struct buf *b)
+{
+	buf_printf(b, "there are more %s than the %zu listed", cut->items, cut->shown);
+	if (cut->option != NULL)
+		buf_printf(b, "; continue with %s", cut->option);
+	if (cut->value != NULL)
+		buf_printf(b, " %s", cut->value);
+}
+
 void list_cut_report(const struct list_cut *cut)
 {
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	list_cut_describe(cut, &text);
+	if (buf_text(&text) == NULL)
+		abort_for_lack_of_memory();
 	(void)fflush(stdout);
-	(void)fprintf(stderr, "erlmcp-admin: there are more %s than the %zu listed", cut->items,
-	              cut->shown);
-	if (cut->option != NULL)
-		(void)fprintf(stderr, "; continue with %s", cut->option);
-	if (cut->value != NULL)
-		(void)fprintf(stderr, " %s", cut->value);
-	(void)fputc('\n', stderr);
+	(void)fprintf(stderr, "erlmcp-admin: %s\n", buf_text(&text));
 }
 
 json_t *list_cut_encode(const struct list_cut *cut)

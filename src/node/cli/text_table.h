@@ -17,18 +17,19 @@
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 
-enum { TEXT_TABLE_COLUMNS_MAX = 12, TEXT_TABLE_WIDTH_MAX = 48 };
+enum { TEXT_TABLE_COLUMNS_MAX = 20, TEXT_TABLE_WIDTH_MAX = 48 };
 
 /* A table starts as zeros, apart from any of the fields that choose its layout. */
 struct text_table {
 	int indent;      /* spaces before each line */
 	bool is_compact; /* one space between columns instead of two */
 	bool has_color;  /* otherwise, the colors of cells are ignored */
+	int width_max;   /* if not 0, replaces TEXT_TABLE_WIDTH_MAX, as for the names of nodes */
 	int min_widths[TEXT_TABLE_COLUMNS_MAX];
 	bool is_right_aligned[TEXT_TABLE_COLUMNS_MAX];
 
-	struct text_table_cell *cells; /* private */
-	size_t n_cells;
+	size_t n_cells; /* read-only; the rest is private */
+	struct text_table_cell *cells;
 	size_t capacity;
 	int next_column;
 };
@@ -65,12 +66,15 @@ void text_table_print(const struct text_table *table);
 struct list_cut {
 	const char *items;  /* what the list has, in the plural, such as "calls" */
 	size_t shown;       /* how many of them it has */
-	const char *option; /* the option that lists the others, such as "--until", or NULL */
+	const char *option; /* what lists the others: an option, a command, or NULL */
 	const char *value;  /* of that option, or NULL */
 };
 
-/* Say on stderr, after flushing stdout, that the list is cut, and how to continue it. Call it for
- * every form of output, including JSON and CSV. It does not call for another exit code. */
+/* Append a sentence to b, without a line break, that says that the list is cut and how to continue
+ * it. For a list within a page. */
+void list_cut_describe(const struct list_cut *cut, struct buf *b);
+/* Print that sentence on stderr, after flushing stdout. Call it for every form of output, including
+ * JSON and CSV. A cut does not change the exit code. */
 void list_cut_report(const struct list_cut *cut);
 /* Return the new value of the field "cut", which a JSON object has if its list is cut:
  * {"shown": 50, "continue_with": ["--until", "..."]}. Without an option, the array is empty. */

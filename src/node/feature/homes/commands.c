@@ -15,7 +15,10 @@
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "lib/base/user_name.h"
-#include "node/feature/audit/query.h"
+#include "node/cli/cli.h"
+#include "node/cli/format.h"
+#include "node/cli/survey.h"
+#include "node/cli/text_table.h"
 #include "upstream/process/disk_quota.h"
 #include "upstream/process/homes.h"
 
@@ -39,7 +42,7 @@ static int send_request(struct cli *c, const char *name, const char *argument, c
 /* The service's settings may differ from those that this process sees. */
 static int find_directory(struct cli *c, char ret[PATH_MAX])
 {
-	const int code = cli_load_config(c, CLI_LOAD_CONNECT);
+	const int code = survey_connect_local(c);
 
 	return code == CLI_OK ? send_request(c, HOMES_DIRECTORY_REQUEST, NULL, ret) : code;
 }
@@ -163,60 +166,49 @@ static json_t *list_homes(const char *directory, const char *user)
 	return homes;
 }
 
-static json_t *format_row(const json_t *home)
-{
-	const time_t written = (time_t)(json_get_int(home, "written_ms") / 1000);
-	json_t *row = json_array();
-	char cell[64] = "";
-	struct tm utc;
-
-	query_add_cell(row, json_opt_str(home, "id"));
-	query_add_cell(row, json_opt_str(home, HOME_FACT_USER));
-	query_add_cell(row, json_opt_str(home, HOME_FACT_SERVER));
-	if (written != 0 && gmtime_r(&written, &utc) != NULL)
-		(void)strftime(cell, sizeof cell, "%Y-%m-%dT%H:%MZ", &utc);
-	query_add_cell(row, cell);
-	(void)snprintf(cell, sizeof cell, "%lld MiB",
-	               (json_get_int(home, "bytes") + MIB - 1) / MIB);
-	query_add_cell(row, cell);
-	query_add_cell(row, json_opt_str(home, "status"));
-	query_add_cell(row, json_opt_str(home, "original_node"));
-	return row;
-}
-
 static void format_homes(const char *directory, const json_t *homes, struct buf *b)
 {
-	json_auto_t *table = json_pack("[[s, s, s, s, s, s, s]]", "ID", "USER", "SERVER", "WRITTEN",
-	                               "SIZE", "STATUS", "ORIGINAL ON");
+	AUTO_TEXT_TABLE table = {0};
+	const json_t *home;
+	size_t i;
 
-	for (size_t i = 0; i < json_array_size(homes); i++)
-		(void)json_array_append_new(table, format_row(json_array_get(homes, i)));
-	query_format_table(table, b);
+	text_table_add_row(&table, "ID", "USER", "SERVER", "WRITTEN", "SIZE", "STATUS",
+	                   "ORIGINAL ON");
+	json_array_foreach (homes, i, home) {
+		const long long written_ms = json_get_int(home, "written_ms");
+		char written[32] = "";
+
+		if (written_ms != 0)
+			(void)format_minute(written_ms, written, sizeof written);
+		text_table_add_row(&table, json_opt_str(home, "id"),
+		                   json_opt_str(home, HOME_FACT_USER),
+		                   json_opt_str(home, HOME_FACT_SERVER), written);
+		text_table_add_cellf(&table, "%lld MiB",
+		                     (json_get_int(home, "bytes") + MIB - 1) / MIB);
+		text_table_add_cell(&table, json_opt_str(home, "status"));
+		text_table_add_cell(&table, json_opt_str(home, "original_node"));
+	}
+	text_table_format(&table, b);
 	buf_printf(b, "The files are in %s/ID/home.\n", directory);
 }
 
-static int list_command(struct cli *c, int argc, char **argv)
+static int list_command(struct cli *c, int, char **)
 {
 	AUTO_BUF out = buf_with_limit(SIZE_MAX);
 	json_auto_t *homes = NULL;
 	char directory[PATH_MAX];
-	const char *user = NULL;
 	const int code = find_directory(c, directory);
 
 	config_close(&c->config);
 	if (code != CLI_OK)
 		return code;
-	for (int i = 1; i < argc; i++) {
-		if (strcmp(argv[i], "--json") != 0)
-			user = argv[i];
-	}
-	homes = list_homes(directory, user);
+	homes = list_homes(directory, c->args[0]);
 	if (homes == NULL) {
 		(void)fprintf(stderr, "%s: cannot list %s: %s\n", c->program, directory,
 		              strerror(errno));
 		return CLI_FAILED;
 	}
-	if (cli_has_flag(argc, argv, "--json"))
+	if (cli_flag_is_set(c, "--json"))
 		json_write_line(&out, json_incref(homes));
 	else
 		format_homes(directory, homes, &out);
@@ -278,18 +270,13 @@ static int clear_home(struct cli *c, const char *directory, const char *id)
 	return send_request(c, HOMES_CLEARED_REQUEST, detail, path);
 }
 
-static int clear_command(struct cli *c, int argc, char **argv)
+static int clear_command(struct cli *c, int, char **)
 {
 	char directory[PATH_MAX];
-	int code;
+	int code = find_directory(c, directory);
 
-	if (argc != 2) {
-		(void)fprintf(stderr, "usage: %s home clear ID\n", c->program);
-		return CLI_USAGE;
-	}
-	code = find_directory(c, directory);
 	if (code == CLI_OK)
-		code = clear_home(c, directory, argv[1]);
+		code = clear_home(c, directory, c->args[0]);
 	config_close(&c->config);
 	return code;
 }

@@ -6,19 +6,20 @@
 #include <string.h>
 #include <time.h>
 
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
-#include "lib/base/printable.h"
 #include "lib/os/clock.h"
+#include "node/cli/format.h"
 #include "node/cli/remote.h"
 #include "node/cli/status.h"
+#include "node/cli/survey.h"
+#include "node/cli/text_table.h"
 #include "node/feature/keys/directory.h"
 
 enum {
 	COMMAND_TIMEOUT_MS = 35000, /* the node waits up to 10 s for each of three steps */
-	CREATE_ARGS_MAX = 8,        /* the function, the user and three options with their values */
 	QUORUM_WAIT_MS = 15000,     /* a restored node first listens to its seeds */
 	QUORUM_POLL_MS = 100,
-	CELL_MAX = 1024,
 	COLUMNS = 8,
 	REVOCATION_POLL_MAX_MS = 3200, /* the pauses double, and together outlast one attempt */
 };
@@ -54,23 +55,21 @@ static int call_node(struct cli *c, const char *const *args, size_t n_args, json
 	return code;
 }
 
-static int key_create_command(struct cli *c, int argc, char **argv)
+static int key_create_command(struct cli *c, int, char **)
 {
-	const char *args[CREATE_ARGS_MAX] = {"create_key"};
-	bool valid = argc % 2 == 1;
+	static const char *const options[] = {"--groups", "--scopes", "--expires"};
+	const char *args[2 + 2 * ARRAY_LEN(options)] = {"create_key", cli_flag_value(c, "--user")};
+	bool valid = cli_flag_count(c, "--user") == 1;
 	size_t n = 2;
 
-	for (int i = 1; valid && i < argc; i += 2) {
-		valid = strncmp(argv[i], "--", 2) == 0 && strncmp(argv[i + 1], "--", 2) != 0 &&
-		        !cli_has_flag(i, argv, argv[i]);
-		if (valid && strcmp(argv[i], "--user") == 0) {
-			args[1] = argv[i + 1];
-		} else if (valid && n < CREATE_ARGS_MAX) {
-			args[n++] = argv[i] + 2;
-			args[n++] = argv[i + 1];
-		}
+	for (size_t i = 0; i < ARRAY_LEN(options); i++) {
+		if (!cli_flag_is_set(c, options[i]))
+			continue;
+		valid = valid && cli_flag_count(c, options[i]) == 1;
+		args[n++] = options[i] + 2;
+		args[n++] = cli_flag_value(c, options[i]);
 	}
-	if (valid && args[1] != NULL)
+	if (valid)
 		return call_node(c, args, n, NULL);
 	(void)fprintf(stderr, "usage: erlmcp-admin key create --user NAME [--groups A,B] "
 	                      "[--scopes A,B] [--expires 90d]\n");
@@ -95,13 +94,14 @@ static int await_quorum(struct cli *c)
 	return CLI_OK;
 }
 
-static int key_reinstate_command(struct cli *c, int argc, char **argv)
+static int key_reinstate_command(struct cli *c, int, char **)
 {
-	const bool has_exceptions = argc == 3 && strcmp(argv[1], "--except") == 0;
-	const char *const args[] = {"reinstate_keys", has_exceptions ? argv[2] : ""};
+	const char *exceptions = cli_flag_value(c, "--except");
+	const char *const args[] = {"reinstate_keys", exceptions != NULL ? exceptions : ""};
 	int code;
 
-	if (argc != 1 && !has_exceptions) {
+	/* To use only the last list would reinstate the keys in the others. */
+	if (cli_flag_count(c, "--except") > 1) {
 		(void)fprintf(stderr, "usage: erlmcp-admin key reinstate [--except ID,USER,...]\n");
 		return CLI_USAGE;
 	}
@@ -114,23 +114,18 @@ static int key_reinstate_command(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-static int access_change_command(struct cli *c, int argc, char **argv)
+static int change_access(struct cli *c)
 {
-	char function[32];
-	const char *args[] = {function, argv[1]};
+	char function[32] = "block_in_advance";
 
-	(void)snprintf(function, sizeof function, "%s_%s", argv[0],
-	               strcmp(argv[0], "revoke") == 0 ? "key" : "user");
-	if (argc == 3 && strcmp(argv[0], "block") == 0 &&
-	    cli_has_flag(argc, argv, "--in-advance")) {
-		args[0] = "block_in_advance";
-		args[1] = argv[strcmp(argv[1], "--in-advance") == 0 ? 2 : 1];
-		argc--;
-	}
-	if (argc == 2)
-		return call_node(c, args, 2, NULL);
-	(void)fprintf(stderr, "erlmcp-admin: %s takes one argument; see --help\n", argv[0]);
-	return CLI_USAGE;
+	if (!cli_flag_is_set(c, "--in-advance"))
+		(void)snprintf(function, sizeof function, "%s_%s", c->subcommand, c->command);
+	return call_node(c, (const char *const[]){function, c->args[0]}, 2, NULL);
+}
+
+static int access_change_command(struct cli *c, int, char **)
+{
+	return change_access(c);
 }
 
 /* --- Tables ---------------------------------------------------------------------------------- */
@@ -140,82 +135,52 @@ struct column {
 	const char *field;
 };
 
-static void format_status(const json_t *row, char ret[CELL_MAX])
+static const char *describe_status(const json_t *row)
 {
 	const long long expires_ms = json_get_int(row, "expires_ms");
-	const char *status = "active";
 
 	if (json_get_bool(row, "blocked"))
-		status = "blocked";
-	else if (expires_ms != 0 && expires_ms / 1000 < time(NULL))
-		status = "expired";
-	else if (json_get_bool(row, "suspended"))
-		status = "suspended";
-	else if (json_get_bool(row, "expiring"))
-		status = "expiring";
-	(void)snprintf(ret, CELL_MAX, "%s", status);
+		return "blocked";
+	if (expires_ms != 0 && expires_ms / 1000 < time(NULL))
+		return "expired";
+	if (json_get_bool(row, "suspended"))
+		return "suspended";
+	return json_get_bool(row, "expiring") ? "expiring" : "active";
 }
 
-static void format_cell(const json_t *row, const char *field, char ret[CELL_MAX])
+static void add_field(struct text_table *table, const json_t *row, const char *field)
 {
 	const json_t *value = json_object_get(row, field);
-	const time_t seconds = (time_t)(json_integer_value(value) / 1000);
-	const char *placeholder = json_is_integer(value) ? "never" : "-";
-	AUTO_BUF escaped = buf_with_limit(SIZE_MAX);
-	const json_t *item;
-	struct tm utc;
-	size_t len = 0;
-	size_t i;
+	const long long number = json_integer_value(value);
+	AUTO_BUF items = buf_with_limit(SIZE_MAX);
+	char minute[32];
 
-	(void)snprintf(ret, CELL_MAX, "%s",
-	               json_is_string(value) ? json_string_value(value) : placeholder);
-	if (json_is_boolean(value))
-		format_status(row, ret);
-	if (json_is_integer(value) && strstr(field, "_ms") == NULL)
-		(void)snprintf(ret, CELL_MAX, "%lld", json_get_int(row, field));
-	else if (seconds != 0 && gmtime_r(&seconds, &utc) != NULL)
-		(void)strftime(ret, CELL_MAX, "%Y-%m-%dT%H:%MZ", &utc);
-	json_array_foreach (value, i, item) {
-		if (len < CELL_MAX && json_is_string(item))
-			len += (size_t)snprintf(ret + len, CELL_MAX - len, "%s%s", i > 0 ? "," : "",
-			                        json_string_value(item));
-	}
-	printable_text(&escaped, ret);
-	(void)snprintf(ret, CELL_MAX, "%s", buf_text(&escaped) == NULL ? "" : buf_text(&escaped));
+	format_joined(value, ",", &items);
+	if (json_is_array(value))
+		text_table_add_cell(table, buf_text(&items));
+	else if (json_is_boolean(value))
+		text_table_add_cell(table, describe_status(row));
+	else if (!json_is_integer(value))
+		text_table_add_cell(table, json_string_value(value));
+	else if (strstr(field, "_ms") == NULL)
+		text_table_add_cellf(table, "%lld", number);
+	else
+		text_table_add_cell(
+		    table, number == 0 ? "never" : format_minute(number, minute, sizeof minute));
 }
 
-/* Print one row, or the headings if row is NULL. */
-static void print_row(const struct column *columns, const int *widths, const json_t *row)
+static void print_rows(const struct column *columns, const json_t *rows)
 {
-	char cell[CELL_MAX];
+	AUTO_TEXT_TABLE table = {0};
 
-	for (size_t k = 0; columns[k].heading != NULL; k++) {
-		const bool last = columns[k + 1].heading == NULL;
-
-		format_cell(row, columns[k].field, cell);
-		(void)printf("%-*s%s", last ? 0 : widths[k],
-		             row == NULL ? columns[k].heading : cell, last ? "\n" : "  ");
+	for (const struct column *column = columns; column->heading != NULL; column++)
+		text_table_add_cell(&table, column->heading);
+	for (size_t i = 0; i < json_array_size(rows); i++) {
+		text_table_add_row_of(&table, NULL, 0);
+		for (const struct column *column = columns; column->heading != NULL; column++)
+			add_field(&table, json_array_get(rows, i), column->field);
 	}
-}
-
-static void print_table(const struct column *columns, const json_t *rows)
-{
-	int widths[COLUMNS] = {0};
-	char cell[CELL_MAX];
-	const json_t *row;
-	size_t i;
-
-	for (size_t k = 0; columns[k].heading != NULL; k++) {
-		widths[k] = (int)strlen(columns[k].heading);
-		json_array_foreach (rows, i, row) {
-			format_cell(row, columns[k].field, cell);
-			if ((int)strlen(cell) > widths[k])
-				widths[k] = (int)strlen(cell);
-		}
-	}
-	print_row(columns, widths, NULL);
-	json_array_foreach (rows, i, row)
-		print_row(columns, widths, row);
+	text_table_print(&table);
 }
 
 /* Return a new array of the rows, ordered by user. */
@@ -251,16 +216,19 @@ static bool has_suspended_key(const json_t *rows)
 	return false;
 }
 
-static int print_listing(struct cli *c, int argc, char **argv, const char *function,
-                         const struct column *columns)
+static int print_listing(struct cli *c, const char *function, const struct column *columns)
 {
-	const bool json = cli_has_flag(argc, argv, "--json");
 	json_auto_t *rows = NULL;
-	const int code = call_node(c, &function, 1, json ? NULL : &rows);
-	json_auto_t *sorted = sort_by_user(rows);
+	json_auto_t *sorted = NULL;
+	int code = survey_connect_local(c);
 
+	if (code == CLI_OK)
+		code = send_command(c, "auth", &function, 1,
+		                    cli_flag_is_set(c, "--json") ? NULL : &rows);
+	config_close(&c->config);
+	sorted = sort_by_user(rows);
 	if (rows != NULL)
-		print_table(columns, sorted);
+		print_rows(columns, sorted);
 	if (has_suspended_key(rows)) {
 		(void)fflush(stdout);
 		(void)fprintf(stderr,
@@ -269,7 +237,7 @@ static int print_listing(struct cli *c, int argc, char **argv, const char *funct
 	return code;
 }
 
-static int key_list_command(struct cli *c, int argc, char **argv)
+static int key_list_command(struct cli *c, int, char **)
 {
 	static const struct column columns[COLUMNS + 1] = {{"ID", "id"},
 	                                                   {"USER", "user"},
@@ -279,10 +247,10 @@ static int key_list_command(struct cli *c, int argc, char **argv)
 	                                                   {"CREATED", "created_ms"},
 	                                                   {"EXPIRES", "expires_ms"}};
 
-	return print_listing(c, argc, argv, "list_keys", columns);
+	return print_listing(c, "list_keys", columns);
 }
 
-static int user_list_command(struct cli *c, int argc, char **argv)
+static int user_list_command(struct cli *c, int, char **)
 {
 	static const struct column columns[COLUMNS + 1] = {{"USER", "user"},
 	                                                   {"STATUS", "blocked"},
@@ -293,14 +261,14 @@ static int user_list_command(struct cli *c, int argc, char **argv)
 	                                                   {"UNREVOKED", "revocations"},
 	                                                   {"KEYS", "keys"}};
 
-	return print_listing(c, argc, argv, "list_users", columns);
+	return print_listing(c, "list_users", columns);
 }
 
 static void print_section(const char *title, const struct column *columns, const json_t *rows)
 {
 	(void)printf("\n%s:%s\n", title, json_array_size(rows) == 0 ? " none" : "");
 	if (json_array_size(rows) > 0)
-		print_table(columns, rows);
+		print_rows(columns, rows);
 }
 
 static void print_revocations(const json_t *user)
@@ -337,7 +305,7 @@ static int add_local_groups(struct cli *c, json_t *user)
 static int fetch_user(struct cli *c, const char *name, json_t **ret)
 {
 	const char *args[] = {"show_user", name};
-	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+	int code = survey_connect_local(c);
 
 	if (code == CLI_OK)
 		code = send_command(c, "auth", args, 2, ret);
@@ -348,7 +316,7 @@ static int fetch_user(struct cli *c, const char *name, json_t **ret)
 	return code;
 }
 
-static int user_show_command(struct cli *c, int argc, char **argv)
+static int user_show_command(struct cli *c, int, char **)
 {
 	static const struct column summary[COLUMNS + 1] = {{"USER", "user"},
 	                                                   {"STATUS", "blocked"},
@@ -365,16 +333,16 @@ static int user_show_command(struct cli *c, int argc, char **argv)
 	                                                   {"NAME", "client"}};
 	static const struct column upstreams[COLUMNS + 1] = {{"UPSTREAM", "upstream"},
 	                                                     {"CREATED", "created_ms"}};
-	const bool json = cli_has_flag(argc, argv, "--json");
+	const bool json = cli_flag_is_set(c, "--json");
 	json_t *user = NULL;
-	const int code = fetch_user(c, argv[strcmp(argv[1], "--json") == 0 ? argc - 1 : 1], &user);
+	const int code = fetch_user(c, c->args[0], &user);
 	json_auto_t *rows = json_pack("[o]", user);
 
 	if (rows != NULL && json) {
 		(void)json_dumpf(user, stdout, JSON_COMPACT | JSON_ENSURE_ASCII);
 		(void)putchar('\n');
 	} else if (rows != NULL) {
-		print_table(summary, rows);
+		print_rows(summary, rows);
 		print_section("API keys", keys, json_object_get(user, "keys"));
 		print_section("Clients", clients, json_object_get(user, "clients"));
 		print_section("Connections", upstreams, json_object_get(user, "connections"));
@@ -385,9 +353,9 @@ static int user_show_command(struct cli *c, int argc, char **argv)
 }
 
 /* The nodes revoke connections in the background, so wait for their first attempt. */
-static int user_remove_command(struct cli *c, int argc, char **argv)
+static int user_remove_command(struct cli *c, int, char **)
 {
-	int code = access_change_command(c, argc, argv);
+	int code = change_access(c);
 	json_auto_t *user = NULL;
 	bool pending = true;
 
@@ -395,7 +363,7 @@ static int user_remove_command(struct cli *c, int argc, char **argv)
 		(void)poll(NULL, 0, ms);
 		json_decref(user);
 		user = NULL;
-		code = call_node(c, (const char *const[]){"show_user", argv[1]}, 2, &user);
+		code = call_node(c, (const char *const[]){"show_user", c->args[0]}, 2, &user);
 		pending = json_object_get(user, "revocations") != NULL;
 	}
 	print_revocations(user);
@@ -408,9 +376,9 @@ static int user_remove_command(struct cli *c, int argc, char **argv)
 }
 
 /* Waits for as long as the provider keeps confirming revocations. */
-static int connections_revoke_command(struct cli *c, int argc, char **argv)
+static int connections_revoke_command(struct cli *c, int, char **)
 {
-	const char *upstream = argv[argc - 1];
+	const char *upstream = c->args[0];
 	int code = call_node(c, (const char *const[]){"revoke_connections", upstream}, 2, NULL);
 	long long pending = -1;
 	int pause_ms = 100;
@@ -464,7 +432,6 @@ const struct cli_command key_commands[] = {
      .summary = "Create an API key and print it",
      .details = "Only its hash is stored, so it cannot be shown again.",
      .example = "--user alice --groups dev --expires 90d",
-     .max_args = 4,
      .flags = create_flags,
      .run = key_create_command},
     {.name = "key list",
@@ -491,7 +458,6 @@ const struct cli_command key_commands[] = {
          "A restore or recovery suspends all keys, because it can lose revocations. Leave out "
          "those that you had revoked, and revoke them again.",
      .example = "--except 63c5c6d78aa8,mallory",
-     .max_args = 1,
      .flags = reinstate_flags,
      .run = key_reinstate_command},
     {.name = "user list",

@@ -8,13 +8,13 @@
 
 #include "erlang/term/term.h"
 #include "gateway/revision/difference.h"
+#include "lib/base/alloc.h"
 #include "lib/base/arena.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/cli/cli.h"
 #include "node/cli/help.h"
-#include "node/cli/node_lines.h"
-#include "node/cli/remote.h"
+#include "node/cli/survey.h"
 #include "node/feature/feature.h"
 #include "upstream/config/pins.h"
 
@@ -31,17 +31,27 @@ struct pin_options {
 
 /* --- Definitions, in the form of pin_review_definitions() ------------------------------------- */
 
-static json_t *ask_member(const struct cli *c, const char *node, const char *upstream)
+static void ask_for_definitions(struct survey *survey, const char *upstream)
 {
 	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
 	const struct term *name = term_binary(&arena, upstream, strlen(upstream));
-	const struct remote_call call = {
-	    node, "erlmcp_pins", "definitions", &name, 1, 2 * FEATURE_CALL_TIMEOUT_US / 1000};
-	AUTO_BUF text = buf_with_limit(SIZE_MAX);
-	json_t *reply = NULL;
 
-	if (!arena.failed && remote_call_once(c, &call, &text) == ST_OK)
-		reply = json_loadb((const char *)text.base, text.len, JSON_ALLOW_NUL, NULL);
+	if (arena.failed)
+		abort_for_lack_of_memory();
+	(void)survey_ask(survey,
+	                 &(struct remote_call){.module = "erlmcp_pins",
+	                                       .function = "definitions",
+	                                       .args = &name,
+	                                       .n_args = 1,
+	                                       .timeout_ms = 2 * FEATURE_CALL_TIMEOUT_US / 1000});
+}
+
+static json_t *parse_reply(const struct survey_member *member)
+{
+	const char *node = member->name;
+	json_t *reply =
+	    json_loadb((const char *)member->reply.base, member->reply.len, JSON_ALLOW_NUL, NULL);
+
 	if (reply == NULL)
 		(void)fprintf(stderr,
 		              "warning: %s did not respond, so definitions that only its clients "
@@ -60,14 +70,13 @@ static json_t *ask_member(const struct cli *c, const char *node, const char *ups
  * definitions are missing. Returns NULL after printing an error. */
 static json_t *gather_definitions(struct cli *c, const char *upstream, bool *ret_is_partial)
 {
-	json_auto_t *status = remote_local_status(c);
-	json_auto_t *members = node_lines_members(c, status);
+	AUTO_SURVEY survey = survey_of_members(c);
 	json_auto_t *all = NULL;
 	bool is_listed = false;
 
-	for (size_t i = 0; i < json_array_size(members); i++) {
-		json_auto_t *reply =
-		    ask_member(c, json_string_value(json_array_get(members, i)), upstream);
+	ask_for_definitions(&survey, upstream);
+	SURVEY_EACH (member, &survey) {
+		json_auto_t *reply = parse_reply(member);
 
 		if (reply == NULL || json_get_bool(reply, "incomplete"))
 			*ret_is_partial = true;
@@ -239,24 +248,6 @@ static int print_mismatches(const struct pin_options *options, const json_t *all
 
 /* --- The command ------------------------------------------------------------------------------ */
 
-static bool parse_pin_options(int argc, char **argv, struct pin_options *ret)
-{
-	for (int i = 0; i < argc; i++) {
-		if (strcmp(argv[i], "--add") == 0)
-			ret->adds = true;
-		else if (strcmp(argv[i], "--diff") == 0)
-			ret->compares = true;
-		else if (strcmp(argv[i], "--file") == 0 && i + 1 < argc)
-			ret->path = argv[++i];
-		else if (ret->upstream == NULL)
-			ret->upstream = argv[i];
-		else
-			return false;
-	}
-	ret->has_path = ret->path != NULL;
-	return ret->upstream != NULL && !(ret->adds && ret->compares);
-}
-
 static int write_or_compare(struct cli *c, const struct pin_options *options)
 {
 	const int failure = options->compares ? DIFF_TROUBLE : CLI_FAILED;
@@ -292,13 +283,17 @@ static int write_or_compare(struct cli *c, const struct pin_options *options)
 	return is_partial ? failure : code;
 }
 
-static int run_pin(struct cli *c, int argc, char **argv)
+static int run_pin(struct cli *c, int, char **)
 {
-	struct pin_options options = {0};
+	struct pin_options options = {.upstream = c->args[0],
+	                              .path = cli_flag_value(c, "--file"),
+	                              .has_path = cli_flag_is_set(c, "--file"),
+	                              .adds = cli_flag_is_set(c, "--add"),
+	                              .compares = cli_flag_is_set(c, "--diff")};
 	char default_path[CLI_PATH_MAX];
 	int code;
 
-	if (!parse_pin_options(argc, argv, &options)) {
+	if (options.adds && options.compares) {
 		cli_print_usage_error(c, &pin_commands[0]);
 		return CLI_USAGE;
 	}
@@ -333,7 +328,7 @@ const struct cli_command pin_commands[] = {
          "If a member does not respond, it uses the others' definitions, but exits with an error.",
      .example = "github --diff",
      .min_args = 1,
-     .max_args = 2,
+     .max_args = 1,
      .flags = pin_flags,
      .run = run_pin},
     {0},

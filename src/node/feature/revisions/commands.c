@@ -19,6 +19,7 @@
 #include "lib/base/printable.h"
 #include "node/cli/help.h"
 #include "node/cli/remote.h"
+#include "node/cli/survey.h"
 #include "node/feature/revisions/display.h"
 #include "upstream/config/pins.h"
 #include "upstream/provider/jsonc.h"
@@ -45,7 +46,6 @@ struct command {
 	uint32_t id;
 	char node[NODE_NAME_MAX];
 	bool has_read_stdin;
-	bool assumes_yes;
 	bool asks; /* for confirmation */
 	bool is_remote;
 	struct dist_client *client; /* if is_remote */
@@ -54,6 +54,11 @@ struct command {
 static bool is_action(const struct command *command, const char *name)
 {
 	return strcmp(command->cli->command, name) == 0;
+}
+
+static bool only_reports(const struct command *command)
+{
+	return !is_action(command, "apply") && !is_action(command, "rollback");
 }
 
 /* --- Arguments ------------------------------------------------------------------------------- */
@@ -128,7 +133,7 @@ static bool add_operand(struct command *command, const char *text)
 {
 	const bool is_second =
 	    is_action(command, "diff") && json_object_get(command->request, "target") != NULL;
-	const bool takes_revision = !is_action(command, "apply") && !is_action(command, "history");
+	const bool takes_revision = !is_action(command, "apply");
 	const bool takes_files = is_action(command, "apply") || is_action(command, "diff");
 
 	if (takes_revision && add_revision(command, is_second ? "other" : "target", text, 1))
@@ -141,58 +146,61 @@ static bool add_operand(struct command *command, const char *text)
 	return false;
 }
 
-/* Return the member of the request that an option sets to true, or NULL. */
-static const char *find_flag(const char *option)
-{
-	static const struct {
-		const char *option;
-		const char *member;
-	} flags[] = {
-	    {"--allow-lockout", "allow_lockout"},
-	    {"--check-all", "check_all"},
-	    {"--dry-run", "dry_run"},
-	    {"--force", "force"},
-	    {"--json", "json"},
-	    {"--no-base", "no_base"},
-	    {"--reveal", "reveal"},
-	};
+/* What an option puts in the request. */
+enum member_value { MEMBER_TRUE, MEMBER_NULL, MEMBER_TEXT, MEMBER_REVISION, MEMBER_PART };
 
-	for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
-		if (strcmp(option, flags[i].option) == 0)
-			return flags[i].member;
+static const struct option_member {
+	const char *option;
+	const char *member;
+	enum member_value value;
+} option_members[] = {
+    {"--allow-lockout", "allow_lockout", MEMBER_TRUE},
+    {"--check-all", "check_all", MEMBER_TRUE},
+    {"--dry-run", "dry_run", MEMBER_TRUE},
+    {"--force", "force", MEMBER_TRUE},
+    {"--if-revision", "if_revision", MEMBER_REVISION},
+    {"--json", "json", MEMBER_TRUE},
+    {"--message", "message", MEMBER_TEXT},
+    {"--no-base", "no_base", MEMBER_TRUE},
+    {"--no-servers", "servers", MEMBER_NULL},
+    {"--no-rules", "rules", MEMBER_NULL},
+    {"--reveal", "reveal", MEMBER_TRUE},
+    {"--servers", "servers", MEMBER_PART},
+    {"--rules", "rules", MEMBER_PART},
+};
+
+static bool add_option(struct command *command, const struct option_member *entry)
+{
+	const char *text = cli_flag_value(command->cli, entry->option);
+
+	switch (entry->value) {
+	case MEMBER_NULL:
+		return add_member(command, entry->member, json_null());
+	case MEMBER_TEXT:
+		return add_member(command, entry->member, json_text(text));
+	case MEMBER_REVISION:
+		return add_revision(command, entry->member, text, 0);
+	case MEMBER_PART:
+		if (text != NULL) /* `show` only selects the part */
+			return add_file(command, entry->member, text);
+		break;
+	case MEMBER_TRUE:
+		break;
 	}
-	return NULL;
+	return add_member(command, entry->member, json_true());
 }
 
-static bool parse_arguments(struct command *command, int argc, char **argv)
+static bool build_request(struct command *command)
 {
+	const struct cli *c = command->cli;
 	bool ok = true;
 
-	for (int i = 0; ok && i < argc; i++) {
-		const char *arg = argv[i];
-		const char *flag = find_flag(arg);
+	for (size_t i = 0; ok && i < c->n_args; i++)
+		ok = add_operand(command, c->args[i]);
+	for (size_t i = 0; ok && i < ARRAY_LEN(option_members); i++) {
+		const size_t count = cli_flag_count(c, option_members[i].option);
 
-		if (strcmp(arg, "--servers") == 0 || strcmp(arg, "--rules") == 0) {
-			ok = is_action(command, "show")
-			         ? add_member(command, arg + 2, json_true())
-			         : ++i < argc && add_file(command, arg + 2, argv[i]);
-		} else if (strcmp(arg, "--if-revision") == 0) {
-			ok = ++i < argc && add_revision(command, "if_revision", argv[i], 0);
-		} else if (strcmp(arg, "--message") == 0) {
-			ok = ++i < argc && add_member(command, "message", json_text(argv[i]));
-		} else if (strcmp(arg, "--yes") == 0) {
-			command->assumes_yes = true;
-		} else if (flag != NULL) {
-			ok = add_member(command, flag, json_true());
-		} else if (strcmp(arg, "--no-servers") == 0 || strcmp(arg, "--no-rules") == 0) {
-			ok = add_member(command, arg + strlen("--no-"), json_null());
-		} else if (strcmp(arg, "--node") == 0 && ++i < argc) {
-			remote_node_name(command->cli, argv[i], command->node,
-			                 sizeof command->node);
-			command->is_remote = true;
-		} else {
-			ok = add_operand(command, arg);
-		}
+		ok = count == 0 || (count == 1 && add_option(command, &option_members[i]));
 	}
 	if (json_object_get(command->request, "servers") != NULL ||
 	    json_object_get(command->request, "rules") != NULL)
@@ -292,12 +300,13 @@ static void send_and_wait(const struct command *command, const char *text, json_
 static json_t *execute(const struct command *command, const char *text, bool is_change)
 {
 	json_t *response = NULL;
-	enum status st;
+	enum status st = ST_CLOSED;
 
 	if (text == NULL || strlen(text) > REQUEST_MAX)
 		return failure(command, CHANGE_REJECTED, "the request exceeds the limit of 4 MiB");
 	/* A poll comes first, because its failure leaves no doubt that nothing has changed. */
-	st = send_request(command, "", &response);
+	if (command->is_remote || !only_reports(command) || survey_local_responds(command->cli))
+		st = send_request(command, "", &response);
 	if (st != ST_OK)
 		return failure(command, CHANGE_UNAVAILABLE,
 		               command->is_remote
@@ -318,7 +327,7 @@ static void print_report(const json_t *result)
 	const json_t *name;
 	size_t i;
 
-	revisions_print_report(json_get_str(result, "report"));
+	revisions_print_report(result);
 	json_array_foreach (json_object_get(result, "unchecked"), i, name)
 		(void)printf("warning: not checked on %s, which is unreachable or not serving\n",
 		             json_string_value(name));
@@ -376,6 +385,9 @@ static json_t *submit(struct command *command, bool is_change)
 		command->id = (uint32_t)getpid();
 	if (command->is_remote)
 		command->client = remote_open_for(command->cli, command->node);
+	/* A change is worth a longer wait, because giving up leaves its outcome unknown. */
+	if (command->client != NULL && only_reports(command))
+		dist_client_limit_silence(command->client, REMOTE_SILENCE_MS);
 	result = execute(command, text, is_change);
 	dist_client_close(command->client);
 	free(text);
@@ -453,12 +465,12 @@ static int print_shown(const struct command *command, const json_t *result)
 
 static int run_request(struct command *command)
 {
-	const bool is_change = (is_action(command, "apply") || is_action(command, "rollback")) &&
-	                       !json_get_bool(command->request, "dry_run");
+	const bool is_change =
+	    !only_reports(command) && !json_get_bool(command->request, "dry_run");
 	json_auto_t *result = NULL;
 
-	command->asks = is_change && !command->assumes_yes && isatty(STDIN_FILENO) != 0 &&
-	                isatty(STDOUT_FILENO) != 0;
+	command->asks = is_change && !cli_flag_is_set(command->cli, "--yes") &&
+	                isatty(STDIN_FILENO) != 0 && isatty(STDOUT_FILENO) != 0;
 	if (command->asks)
 		return confirm_and_commit(command);
 	result = submit(command, is_change);
@@ -469,7 +481,23 @@ static int run_request(struct command *command)
 	return print_result(command, result, is_change);
 }
 
-static int run_command(struct cli *c, int argc, char **argv)
+/* Load the configuration and select the node. Returns an exit code. */
+static int select_node(struct command *command)
+{
+	struct cli *c = command->cli;
+	const char *node = cli_flag_value(c, "--node");
+	const int code = cli_load_config(c, node != NULL ? CLI_LOAD_OFFLINE : CLI_LOAD_CONNECT);
+
+	command->is_remote = node != NULL;
+	if (command->is_remote)
+		remote_node_name(c, node, command->node, sizeof command->node);
+	else
+		(void)snprintf(command->node, sizeof command->node, "%s",
+		               c->config.values.node_name);
+	return code;
+}
+
+static int run_command(struct cli *c, int, char **)
 {
 	const char *user = getenv(getenv("SUDO_USER") != NULL ? "SUDO_USER" : "USER");
 	struct command command = {
@@ -477,11 +505,9 @@ static int run_command(struct cli *c, int argc, char **argv)
 	    .request =
 	        json_pack("{s:s, s:o}", "action", c->command, "operator",
 	                  user != NULL ? json_text(user) : json_sprintf("uid %u", getuid()))};
-	int code = cli_load_config(c, cli_has_flag(argc, argv, "--node") ? CLI_LOAD_OFFLINE
-	                                                                 : CLI_LOAD_CONNECT);
+	int code = select_node(&command);
 
-	(void)snprintf(command.node, sizeof command.node, "%s", c->config.values.node_name);
-	if (code == CLI_OK && parse_arguments(&command, argc, argv)) {
+	if (code == CLI_OK && build_request(&command)) {
 		code = run_request(&command);
 	} else if (code == CLI_OK) {
 		const struct cli_command *entry = revision_commands;
@@ -552,7 +578,7 @@ const struct cli_command revision_commands[] = {
      .details = "The default is the revision in force. In `apply`, a mask keeps the secret in "
                 "force, unless the server's URL, command, arguments or OAuth endpoints change.",
      .example = "--rules",
-     .max_args = 2,
+     .max_args = 1,
      .flags = show_flags,
      .run = run_command},
     {.name = "diff",
@@ -564,7 +590,7 @@ const struct cli_command revision_commands[] = {
          "REVISION, compares that with the files or a second revision, by default the one in "
          "force. Exits with 0 if they are equal, 1 if they differ, and 2 or more on errors.",
      .example = "--rules rules.json",
-     .max_args = 4,
+     .max_args = 2,
      .flags = diff_flags,
      .run = run_command},
     {.name = "apply",
@@ -577,14 +603,13 @@ const struct cli_command revision_commands[] = {
                 "without a node or quorum, 3 before the upgrade is "
                 "complete, 4 if the outcome is unknown, and 5 if another change came first.",
      .example = "--servers servers.json --rules rules.json --dry-run",
-     .max_args = 5,
+     .max_args = 2, /* so that add_operand() can explain how to name the files */
      .flags = apply_flags,
      .run = run_command},
     {.name = "history",
      .group = CLI_GROUP_SERVERS,
      .args = "[--json] [--node NODE]",
      .summary = "List the recent revisions of the servers and rules",
-     .max_args = 1,
      .flags = history_flags,
      .run = run_command},
     {.name = "rollback",
@@ -594,7 +619,7 @@ const struct cli_command revision_commands[] = {
      .details = "The default is the previous one, but after a rollback, REVISION is required. The "
                 "exit codes are those of `apply`.",
      .example = "7 --dry-run",
-     .max_args = 4,
+     .max_args = 1,
      .flags = rollback_flags,
      .run = run_command},
     {0},

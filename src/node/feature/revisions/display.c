@@ -6,49 +6,56 @@
 
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
-#include "lib/base/printable.h"
-#include "lib/base/text.h"
 #include "node/cli/cli.h"
+#include "node/cli/text_table.h"
 
 enum { REPORT_WIDTH = 100, CONTINUATION_INDENT = 4 };
 
-static void print_history_entry(const json_t *entry)
+static void add_history_row(struct text_table *table, const json_t *entry)
 {
 	static const char *const changed[] = {"-", "servers", "rules", "servers,rules"};
 	const long long number = json_get_int(entry, "number");
+	const char *author = json_get_str(entry, "author");
 	AUTO_BUF by = buf_with_limit(SIZE_MAX);
 	char time[TIMESTAMP_SIZE];
 
 	timestamp_format(json_get_int(entry, "time_ms"), time);
-	printable_text(&by, json_get_str(entry, "author"));
-	buf_printf(&by, "%s", by.len == 0 ? "" : " via ");
-	printable_text(&by, json_get_str(entry, "via"));
+	buf_printf(&by, "%s%s%s", author, author[0] == '\0' ? "" : " via ",
+	           json_get_str(entry, "via"));
 	if (json_get_int(entry, "rollback_to") != 0)
 		buf_printf(&by, ", rollback to %lld", json_get_int(entry, "rollback_to"));
 	if (json_get_bool(entry, "forced"))
 		buf_printf(&by, ", forced");
-	if (json_opt_str(entry, "message") != NULL) {
-		buf_printf(&by, "\n%10s", "");
-		printable_text(&by, json_get_str(entry, "message"));
-	}
-	(void)printf("%-8lld  %s  %-13s  %s\n", number, time,
-	             changed[(json_get_int(entry, "servers") == number) +
-	                     2 * (json_get_int(entry, "rules") == number)],
-	             buf_text(&by) == NULL ? "?" : buf_text(&by));
+	text_table_add_row_of(table, NULL, 0);
+	text_table_add_cellf(table, "%lld", number);
+	text_table_add_cell(table, time);
+	text_table_add_cell(table, changed[(json_get_int(entry, "servers") == number) +
+	                                   2 * (json_get_int(entry, "rules") == number)]);
+	text_table_add_cell(table, buf_text(&by));
+	if (json_get_str(entry, "message")[0] != '\0')
+		text_table_add_note(table, json_get_str(entry, "message"));
 }
 
 void revisions_print_history(const json_t *history, bool as_json)
 {
+	const size_t n = json_array_size(history);
+	AUTO_TEXT_TABLE table = {.min_widths = {[2] = 13}};
+
 	if (as_json) {
 		(void)json_dumpf(history, stdout, JSON_COMPACT | JSON_ENSURE_ASCII);
 		(void)printf("\n");
-		return;
+	} else if (n == 0) {
+		(void)puts("There are no revisions: each node serves its own files.");
+	} else {
+		text_table_add_row(&table, "REVISION", "TIME", "CHANGED", "BY");
+		for (size_t i = 0; i < n; i++)
+			add_history_row(&table, json_array_get(history, i));
+		text_table_print(&table);
 	}
-	(void)puts(json_array_size(history) == 0
-	               ? "There are no revisions: each node serves its own files."
-	               : "REVISION  TIME                      CHANGED        BY");
-	for (size_t i = 0; i < json_array_size(history); i++)
-		print_history_entry(json_array_get(history, i));
+	/* The cluster has dropped the earlier revisions, so only the audit log knows of them. */
+	if (n > 0 && json_get_int(json_array_get(history, n - 1), "number") > 1)
+		list_cut_report(&(struct list_cut){
+		    .items = "revisions", .shown = n, .option = "`erlmcp-admin calls --admin`"});
 }
 
 /* Returns false if the revision has no such part. */
@@ -110,15 +117,19 @@ static void print_wrapped_line(const char *line, size_t len, size_t width)
 	}
 }
 
-void revisions_print_report(const char *report)
+void revisions_print_report(const json_t *result)
 {
 	const bool is_terminal = isatty(STDOUT_FILENO) != 0;
+	const json_int_t first = json_get_int(result, "description_line");
+	const json_int_t count = json_get_int(result, "description_lines");
+	const char *line = json_get_str(result, "report");
 
-	while (*report != '\0') {
-		const size_t len = strcspn(report, "\n");
-		const bool wraps = is_terminal || !text_starts_with(report, "warning: ");
+	for (json_int_t i = 0; *line != '\0'; i++) {
+		const size_t len = strcspn(line, "\n");
+		const bool wraps = is_terminal || (i >= first && i - first < count);
 
-		print_wrapped_line(report, len, wraps ? REPORT_WIDTH : len);
-		report += len + strspn(report + len, "\n");
+		if (len > 0)
+			print_wrapped_line(line, len, wraps ? REPORT_WIDTH : len);
+		line += len + (line[len] == '\n');
 	}
 }

@@ -11,8 +11,9 @@ void revisions_print_history(const json_t *history, bool as_json);
  * to standard error, so that the output is plain JSON. */
 int revisions_print_parts(const json_t *shown);
 
-/* Print the lines of a change's report, wrapped. Warnings are wrapped only on a terminal, so that
- * scripts can select them with grep. */
-void revisions_print_report(const char *report);
+/* Print the report in a change's result, wrapped. Warnings are wrapped only on a terminal, so that
+ * scripts can select them with grep. So are all lines of a result that does not say which of them
+ * are the description. */
+void revisions_print_report(const json_t *result);
 
 #endif

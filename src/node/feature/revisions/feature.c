@@ -91,11 +91,13 @@ static void send_response(struct frontend_request *message, json_t *response)
 static void on_change_done(void *arg, const struct revision_change_result *result)
 {
 	send_response(
-	    arg, json_pack("{s:i, s:I, s:o, s:o, s:o?, s:I, s:o}", "outcome", (int)result->outcome,
-	                   "number", (json_int_t)result->number, "error", json_text(result->error),
-	                   "report", json_text(result->report), "checked",
+	    arg, json_pack("{s:i, s:I, s:o, s:o, s:o?, s:I, s:o, s:I, s:I}", "outcome",
+	                   (int)result->outcome, "number", (json_int_t)result->number, "error",
+	                   json_text(result->error), "report", json_text(result->report), "checked",
 	                   json_deep_copy(result->checked), "fingerprint",
-	                   (json_int_t)result->fingerprint, "missed", json_text(result->missed)));
+	                   (json_int_t)result->fingerprint, "missed", json_text(result->missed),
+	                   "description_line", (json_int_t)result->description_line,
+	                   "description_lines", (json_int_t)result->description_lines));
 }
 
 static void on_change_progress(void *arg, const char *text)

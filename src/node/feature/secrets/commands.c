@@ -10,9 +10,9 @@
 #include "lib/base/json_text.h"
 #include "lib/os/text_file.h"
 #include "node/cli/cli.h"
-#include "node/cli/node_lines.h"
-#include "node/cli/remote.h"
-#include "node/feature/audit/query.h"
+#include "node/cli/format.h"
+#include "node/cli/survey.h"
+#include "node/cli/text_table.h"
 #include "node/feature/secrets/requests.h"
 #include "upstream/config/shared_secret.h"
 
@@ -47,13 +47,6 @@ static int send_request(struct cli *c, const char *const *args, size_t n_args, j
 		return fail(c, args[0], json_opt_str(response, "error"));
 	*ret = json_incref(response);
 	return CLI_OK;
-}
-
-static void join_texts(const json_t *texts, const char *separator, struct buf *b)
-{
-	for (size_t i = 0; i < json_array_size(texts); i++)
-		buf_printf(b, "%s%s", i > 0 ? separator : "",
-		           json_string_value(json_array_get(texts, i)));
 }
 
 /* --- Reading the value: each function returns NULL, or the cause of its failure -------------- */
@@ -115,17 +108,6 @@ static const char *read_value(struct buf *value)
 
 /* --- Commands -------------------------------------------------------------------------------- */
 
-static json_t *query_member(const struct cli *c, const char *node)
-{
-	const struct remote_call call = {.node = node,
-	                                 .module = "erlmcp_secrets",
-	                                 .function = "list",
-	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
-	AUTO_BUF text = buf_with_limit(CONTROL_REPLY_MAX);
-
-	return remote_call_once(c, &call, &text) == ST_OK ? json_parse(buf_view(&text)) : NULL;
-}
-
 /* Print and return whether the secret is in force on a node. response may be NULL. */
 static bool report_member(const char *node, const char *name, const json_t *response)
 {
@@ -137,7 +119,7 @@ static bool report_member(const char *node, const char *name, const json_t *resp
 		(void)printf("%s: not confirmed; it gets the value when it serves again\n", node);
 		return false;
 	}
-	join_texts(problems, "; ", &text);
+	format_joined(problems, "; ", &text);
 	if (json_array_size(problems) > 0)
 		(void)printf("%s: not in force: %s\n", node, buf_text(&text));
 	else
@@ -148,18 +130,22 @@ static bool report_member(const char *node, const char *name, const json_t *resp
 /* The local node is asked too, because a follower reports a write before it has applied it. */
 static bool confirm_on_members(struct cli *c, const char *name)
 {
-	json_auto_t *status = remote_local_status(c);
-	json_auto_t *members = node_lines_members(c, status);
-	bool is_confirmed = status != NULL;
+	AUTO_SURVEY survey = survey_of_members(c);
+	bool is_confirmed = survey.status != NULL;
 
-	for (size_t i = 0; i < json_array_size(members); i++) {
-		const char *node = json_string_value(json_array_get(members, i));
-		const bool is_local = strcmp(node, json_get_str(status, "node")) == 0;
-		json_auto_t *response = is_local ? NULL : query_member(c, node);
+	SURVEY_EACH (member, &survey)
+		member->is_skipped = member->is_local && survey.status != NULL;
+	(void)survey_ask(&survey, &(struct remote_call){.module = "erlmcp_secrets",
+	                                                .function = "list",
+	                                                .timeout_ms = REQUEST_TIMEOUT_MS});
+	SURVEY_EACH (member, &survey) {
+		json_auto_t *response = NULL;
 
-		if (is_local)
+		if (member->is_skipped)
 			(void)send_request(c, (const char *const[]){"list"}, 1, &response);
-		is_confirmed &= report_member(node, name, response);
+		else
+			response = json_parse(buf_view(&member->reply));
+		is_confirmed &= report_member(member->name, name, response);
 	}
 	return is_confirmed;
 }
@@ -180,7 +166,7 @@ static int set_secret(struct cli *c, const char *name)
 	if (code != CLI_OK)
 		return code;
 	secret = json_find(json_object_get(response, "secrets"), "name", name);
-	join_texts(json_object_get(secret, "used_by"), ", ", &users);
+	format_joined(json_object_get(secret, "used_by"), ", ", &users);
 	if (users.len > 0)
 		(void)printf("stored the secret %s, which is used by %s\n", name, buf_text(&users));
 	else
@@ -199,35 +185,32 @@ static int remove_secret(struct cli *c, const char *name)
 	return code;
 }
 
-static json_t *format_row(const json_t *secret)
+static void add_row(struct text_table *table, const json_t *secret)
 {
 	char time[TIMESTAMP_SIZE] = "not set";
 	AUTO_BUF users = buf_with_limit(SIZE_MAX);
-	json_t *row = json_array();
 
 	if (json_is_integer(json_object_get(secret, "updated_ms")))
 		timestamp_format(json_get_int(secret, "updated_ms"), time);
-	join_texts(json_object_get(secret, "used_by"), ", ", &users);
-	query_add_cell(row, json_get_str(secret, "name"));
-	query_add_cell(row, time);
-	query_add_cell(row, buf_text(&users));
-	return row;
+	format_joined(json_object_get(secret, "used_by"), ", ", &users);
+	text_table_add_row(table, json_get_str(secret, "name"), time, buf_text(&users));
 }
 
 static void format_secrets(const json_t *secrets, struct buf *b)
 {
-	json_auto_t *table = json_pack("[[s, s, s]]", "NAME", "UPDATED", "USED BY");
+	AUTO_TEXT_TABLE table = {0};
 	const json_t *secret;
 	size_t i;
 
+	text_table_add_row(&table, "NAME", "UPDATED", "USED BY");
 	json_array_foreach (secrets, i, secret)
-		(void)json_array_append_new(table, format_row(secret));
-	query_format_table(table, b);
+		add_row(&table, secret);
+	text_table_format(&table, b);
 	json_array_foreach (secrets, i, secret) {
 		if (json_array_size(json_object_get(secret, "problems")) == 0)
 			continue;
 		buf_printf(b, "%s is not in force on this node: ", json_get_str(secret, "name"));
-		join_texts(json_object_get(secret, "problems"), "; ", b);
+		format_joined(json_object_get(secret, "problems"), "; ", b);
 		buf_u8(b, '\n');
 	}
 }
@@ -248,22 +231,17 @@ static int list_secrets(struct cli *c, bool as_json)
 	return CLI_OK;
 }
 
-int secret_command(struct cli *c, int argc, char **argv)
+int secret_command(struct cli *c, int, char **)
 {
-	const bool lists = strcmp(argv[0], "list") == 0;
-	int code;
+	const bool lists = strcmp(c->subcommand, "list") == 0;
+	int code = lists ? survey_connect_local(c) : cli_load_config(c, CLI_LOAD_CONNECT);
 
-	if (!lists && argc != 2) {
-		(void)fprintf(stderr, "usage: %s secret %s NAME\n", c->program, argv[0]);
-		return CLI_USAGE;
-	}
-	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK && lists)
-		code = list_secrets(c, cli_has_flag(argc, argv, "--json"));
-	else if (code == CLI_OK && strcmp(argv[0], "set") == 0)
-		code = set_secret(c, argv[1]);
+		code = list_secrets(c, cli_flag_is_set(c, "--json"));
+	else if (code == CLI_OK && strcmp(c->subcommand, "set") == 0)
+		code = set_secret(c, c->args[0]);
 	else if (code == CLI_OK)
-		code = remove_secret(c, argv[1]);
+		code = remove_secret(c, c->args[0]);
 	config_close(&c->config);
 	return code;
 }

@@ -4,7 +4,7 @@
 
 struct cli;
 
-/* Run the subcommand in argv[0], which is set, list or remove. Returns the exit code. */
-int secret_command(struct cli *c, int argc, char **argv);
+/* Run c->subcommand, which is set, list or remove. Returns the exit code. */
+int secret_command(struct cli *c, int, char **);
 
 #endif

@@ -212,6 +212,33 @@ TEST(missing_fields_are_shown_as_unknown)
 	buf_close(&b);
 }
 
+TEST(alarms_that_a_report_omits_are_mentioned)
+{
+	static const char status[] =
+	    "{\"state\":\"serving\",\"members\":[{\"name\":\"erlmcp@n2\",\"heard\":true,"
+	    "\"report\":{\"n_alarms\":2,\"alarms\":[" ALARM "]}}]}";
+	struct buf b;
+
+	assert_int_equal(render(status, false, false, &b), ST_OK);
+	assert_non_null(strstr(
+	    buf_text(&b), "ALARM disk full: free some space\n"
+	                  "On erlmcp@n2, there are more alarms than the 1 listed; continue with\n"
+	                  "`erlmcp-admin status` on that node\n"));
+	buf_close(&b);
+}
+
+TEST(long_name_of_a_limit_is_set_apart)
+{
+	static const char status[] =
+	    "{\"state\":\"serving\",\"limits\":["
+	    "{\"name\":\"principal_state_bytes\",\"limit\":9,\"refused\":1}]}";
+	struct buf b;
+
+	assert_int_equal(render(status, false, true, &b), ST_OK);
+	assert_non_null(strstr(buf_text(&b), "   principal_state_bytes at most 9;"));
+	buf_close(&b);
+}
+
 TEST(limits_are_shown_when_nearly_reached_or_exceeded)
 {
 	static const char status[] =

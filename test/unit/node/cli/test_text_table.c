@@ -91,6 +91,10 @@ TEST(long_cell_and_note_widen_no_column)
 	text_table_add_note(&table, "a\tnote");
 	text_table_add_row(&table, FIFTY, "1");
 	assert_table(&table, "ID  N\n    a\\tnote\n" FIFTY "  1\n");
+	table.width_max = 50;
+	assert_table(&table, "ID                                                  N\n"
+	                     "                                                    a\\tnote\n" FIFTY
+	                     "  1\n");
 }
 
 TEST(cut_names_the_option_that_continues)
