@@ -15,6 +15,7 @@
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
 #include "node/cli/status.h"
+#include "node/cli/survey.h"
 
 enum {
 	COMMAND_TIMEOUT_MS = 15000, /* the node itself waits up to 10 s for the leader */
@@ -73,28 +74,28 @@ static bool has_taken_effect(const json_t *status, const char *const *args, size
 }
 
 /* Return whether another member, of those in the status, no longer lists the local node. */
-static bool is_removal_confirmed(const struct cli *c, const json_t *status)
+static bool is_removal_confirmed(struct cli *c, const json_t *status)
 {
 	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
 	const struct term *format = term_atom(&arena, "json");
+	const struct remote_call call = {.module = "erlmcp_split_brain_detector",
+	                                 .function = "explain",
+	                                 .args = &format,
+	                                 .n_args = 1,
+	                                 .timeout_ms = STATUS_TIMEOUT_MS};
+	AUTO_SURVEY survey = {.cli = c};
 	const json_t *m;
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "members"), i, m) {
-		const struct remote_call call = {.node = json_get_str(m, "name"),
-		                                 .module = "erlmcp_split_brain_detector",
-		                                 .function = "explain",
-		                                 .args = &format,
-		                                 .n_args = 1,
-		                                 .timeout_ms = STATUS_TIMEOUT_MS};
-		AUTO_BUF reply = buf_with_limit(SIZE_MAX);
-		json_auto_t *view = NULL;
+		if (json_get_bool(m, "member") && !json_get_bool(m, "self"))
+			(void)survey_add(&survey, json_get_str(m, "name"));
+	}
+	(void)survey_ask(&survey, &call);
+	SURVEY_EACH (member, &survey) {
+		json_auto_t *view = json_parse(buf_view(&member->reply));
 
-		if (json_get_bool(m, "self") || !json_get_bool(m, "member"))
-			continue;
-		if (remote_call_once(c, &call, &reply) == ST_OK)
-			view = json_parse(buf_view(&reply));
-		if (find_node(view, call.node) != NULL &&
+		if (find_node(view, member->name) != NULL &&
 		    find_node(view, json_get_str(status, "node")) == NULL)
 			return true;
 	}
@@ -103,8 +104,7 @@ static bool is_removal_confirmed(const struct cli *c, const json_t *status)
 
 /* A node stops when it is removed, but it can also have crashed before that. status is its last
  * one, or NULL. */
-static int report_silence(const struct cli *c, const json_t *status, const char *const *args,
-                          size_t n)
+static int report_silence(struct cli *c, const json_t *status, const char *const *args, size_t n)
 {
 	const bool is_local =
 	    strcmp(subject_of(status, args, n), json_get_str(status, "node")) == 0;

@@ -8,13 +8,13 @@
 #include "auth/authorization_server/login.h"
 #include "auth/identity/tables.h"
 #include "cmd/admin/offline.h"
+#include "cmd/admin/probe.h"
 #include "erlang/net/blocking_client.h"
 #include "node/cli/cli.h"
 #include "node/cli/remote.h"
+#include "node/cli/survey.h"
 #include "node/cli/text_table.h"
 #include "replication/store/store.h"
-
-enum { ERROR_MAX = 512 };
 
 /* The result of pinging the cluster's members. */
 struct probe_result {
@@ -43,38 +43,35 @@ static bool withdraw_credentials(const struct cli *c, struct store *s, uint64_t 
 	return true;
 }
 
-/* Ping the other members over Erlang distribution, the same path that they use to reach each
- * other. */
-static enum status probe_members(const struct cli *c, const struct recovery_info *r,
-                                 struct probe_result *ret)
+/* Contact the other members over Erlang distribution, the same path that they use to reach each
+ * other. Returns false after printing an error. */
+static bool probe_members(struct cli *c, const struct recovery_info *r, bool confirmed,
+                          struct probe_result *ret)
 {
-	const struct node_config *v = &c->config.values;
-	const char *at = strchr(r->name, '@');
-	char name[NODE_NAME_MAX + 32];
-	struct probe_result s = {0};
-	char error[ERROR_MAX] = "";
-	struct dist_client *client = NULL;
-	enum status st;
+	struct dist_client *client = remote_open(c);
+	AUTO_SURVEY survey = {.cli = c};
 
-	(void)snprintf(name, sizeof name, "recover%ld%s", (long)getpid(),
-	               at == NULL ? "@localhost" : at);
-	st = remote_open_named(v, name, &client, error, sizeof error);
-	if (st != ST_OK) {
-		(void)fprintf(stderr, "%s: cannot probe the other members: %s\n", c->program,
-		              error);
-		return st;
+	/* If this host cannot connect at all, as without its certificate, all would seem lost. */
+	if (client == NULL) {
+		(void)offline_fail(c, "cannot probe the other members");
+		return false;
 	}
+	dist_client_close(client);
+	for (size_t i = 0; i < r->log.n_members; i++) {
+		if (r->log.members[i].id != r->identity.raft_id)
+			(void)survey_add(&survey, r->log.members[i].name);
+	}
+	probe_nodes(&survey, confirmed);
+	*ret = (struct probe_result){0};
 	for (size_t i = 0; i < r->log.n_members; i++) {
 		const struct offline_member *m = &r->log.members[i];
 		const bool self = m->id == r->identity.raft_id;
 
-		s.up[i] = !self && dist_client_ping(client, m->name);
-		s.voters += m->voter;
-		s.alive += m->voter && (self || s.up[i]);
+		ret->up[i] = !self && survey_add(&survey, m->name)->outcome != SURVEY_SILENT;
+		ret->voters += m->voter;
+		ret->alive += m->voter && (self || ret->up[i]);
 	}
-	dist_client_close(client);
-	*ret = s;
-	return ST_OK;
+	return true;
 }
 
 /* A voter that restarts empty is added again as a standby, before its old entry is removed. */
@@ -181,7 +178,7 @@ static int bootstrap_recovered(const struct cli *c, const struct recovery_info *
 	return CLI_OK;
 }
 
-static int run_recovery(const struct cli *c, struct store *s, bool confirmed)
+static int run_recovery(struct cli *c, struct store *s, bool confirmed)
 {
 	const char *rejection;
 	char error[OFFLINE_ERRMSG_MAX] = "";
@@ -190,7 +187,7 @@ static int run_recovery(const struct cli *c, struct store *s, bool confirmed)
 
 	if (recovery_inspect(c->config.values.data_dir, s, &r, error) != ST_OK)
 		return offline_fail(c, error);
-	if (probe_members(c, &r, &probe) != ST_OK)
+	if (!probe_members(c, &r, confirmed, &probe))
 		return CLI_FAILED;
 	show_log(&r, s);
 	show_members(&r, &probe);

@@ -6,12 +6,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cmd/admin/probe.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
 #include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/remote.h"
+#include "node/cli/survey.h"
 #include "replication/cluster/identity.h"
 #include "replication/store/store.h"
 
@@ -49,7 +51,7 @@ struct difference {
 };
 
 struct resolve {
-	const struct cli *cli;
+	struct cli *cli;
 	struct dist_client *client;
 	struct compared_cluster clusters[2];
 	struct difference differences[DIFFERENCE_KINDS];
@@ -329,32 +331,42 @@ static bool is_member(const struct compared_cluster *s, const char *name)
 	return false;
 }
 
+/* Returns false after printing an error. */
+static bool discard_member(struct resolve *r, const struct compared_cluster *discarded,
+                           const struct survey_member *member)
+{
+	AUTO_ARENA arena = arena_with_limit(PAGE_MEMORY_MAX);
+	const struct term *id = term_binary(&arena, discarded->cluster, strlen(discarded->cluster));
+
+	if (member->outcome == SURVEY_SILENT) {
+		(void)fprintf(stderr, "%s: %s is not responding\n", r->cli->program, member->name);
+		return false;
+	}
+	if (recovery_rpc(r, member->name, "give_up", term_list(&arena, &id, 1), &arena) == NULL)
+		return false;
+	(void)printf("%s is moving its data aside; next, run on the kept cluster:\n"
+	             "      erlmcp-admin cluster join %s\n",
+	             member->name, member->name);
+	return true;
+}
+
 /* Instruct each member of the discarded cluster to move its data aside, except those that have
  * already joined the kept one. The operator must repeat the command for members that do not
  * respond. */
 static int discard_cluster(struct resolve *r, const struct compared_cluster *discarded,
                            const struct compared_cluster *kept)
 {
-	struct arena arena;
+	AUTO_SURVEY survey = {.cli = r->cli};
 	int code = CLI_OK;
 
 	for (size_t i = 0; i < discarded->n_members; i++) {
-		const struct term *id;
-		bool ok;
-
-		if (is_member(kept, discarded->members[i]))
-			continue;
-		arena_init(&arena, PAGE_MEMORY_MAX);
-		id = term_binary(&arena, discarded->cluster, strlen(discarded->cluster));
-		ok = recovery_rpc(r, discarded->members[i], "give_up", term_list(&arena, &id, 1),
-		                  &arena) != NULL;
-		if (ok)
-			(void)printf("%s is moving its data aside; next, run on the kept cluster:\n"
-			             "      erlmcp-admin cluster join %s\n",
-			             discarded->members[i], discarded->members[i]);
-		else
+		if (!is_member(kept, discarded->members[i]))
+			(void)survey_add(&survey, discarded->members[i]);
+	}
+	probe_nodes(&survey, false);
+	SURVEY_EACH (member, &survey) {
+		if (!discard_member(r, discarded, member))
 			code = CLI_FAILED;
-		arena_close(&arena);
 	}
 	if (code != CLI_OK)
 		(void)fprintf(stderr,
@@ -410,7 +422,7 @@ static int resolve_split_brain(struct resolve *r, const char *keep, bool confirm
 	return CLI_OK;
 }
 
-static int open_and_resolve(const struct cli *c, const char *node, const char *keep, bool confirmed)
+static int open_and_resolve(struct cli *c, const char *node, const char *keep, bool confirmed)
 {
 	struct resolve r = {.cli = c};
 	const struct node_config *v = &c->config.values;

@@ -11,6 +11,7 @@
 #include "auth/upstream_oauth/grant.h"
 #include "cmd/admin/backup.h"
 #include "cmd/admin/offline.h"
+#include "cmd/admin/probe.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "gateway/revision/edits.h"
@@ -23,6 +24,7 @@
 #include "node/cli/cli.h"
 #include "node/cli/remote.h"
 #include "node/cli/service.h"
+#include "node/cli/survey.h"
 #include "replication/store/archive.h"
 #include "replication/store/store.h"
 
@@ -133,11 +135,12 @@ static bool fetch_cluster_id(const struct cli *c, const char *node, char ret[CLU
 }
 
 /* Return true, after printing an error, if the node runs and has a cluster's data. */
-static bool report_running_member(const struct cli *c, const char *node)
+static bool report_running_member(const struct cli *c, const struct survey_member *seed)
 {
+	const char *node = seed->name;
 	char cluster[CLUSTER_ID_SIZE];
 
-	if (!fetch_cluster_id(c, node, cluster)) {
+	if (seed->outcome == SURVEY_SILENT || !fetch_cluster_id(c, node, cluster)) {
 		(void)printf("%s does not respond. Start it only with an empty data directory.\n",
 		             node);
 		return false;
@@ -156,15 +159,19 @@ static bool report_running_member(const struct cli *c, const char *node)
 /* Seeds that were all started empty have formed a cluster, and a majority of them would go on
  * serving it. From now on they cannot form one, because that needs this node to be empty too. A
  * member that returns later with its data is rejected, and raises the split-brain alarm. */
-static bool check_no_other_cluster(const struct cli *c)
+static bool check_no_other_cluster(struct cli *c, bool dry_run)
 {
 	const struct node_config *v = &c->config.values;
+	AUTO_SURVEY seeds = {.cli = c};
 	bool found = false;
 
 	for (size_t i = 0; i < v->n_expected; i++) {
 		if (strcmp(v->expected[i], v->node_name) != 0)
-			found |= report_running_member(c, v->expected[i]);
+			(void)survey_add(&seeds, v->expected[i]);
 	}
+	probe_nodes(&seeds, !dry_run);
+	SURVEY_EACH (seed, &seeds)
+		found |= report_running_member(c, seed);
 	return !found;
 }
 
@@ -204,15 +211,16 @@ static bool check_needs(const struct cli *c, const struct store *s, size_t *ret_
 }
 
 /* Run all checks, so that one attempt names every obstacle. */
-static bool check_restorable(const struct cli *c, const struct store *s, size_t *ret_warnings)
+static bool check_restorable(struct cli *c, const struct store *s, bool dry_run,
+                             size_t *ret_warnings)
 {
 	const bool is_empty = check_data_dir_empty(c);
-	const bool is_alone = check_no_other_cluster(c);
+	const bool is_alone = check_no_other_cluster(c, dry_run);
 
 	return check_needs(c, s, ret_warnings) && is_empty && is_alone;
 }
 
-static int restore_locked(const struct cli *c, const struct archive_header *header, struct store *s,
+static int restore_locked(struct cli *c, const struct archive_header *header, struct store *s,
                           bool dry_run)
 {
 	const int code = offline_finish_interrupted(c, !dry_run);
@@ -221,7 +229,7 @@ static int restore_locked(const struct cli *c, const struct archive_header *head
 
 	if (code >= 0)
 		return code;
-	if (!check_restorable(c, s, &n_warnings) || !discard_sign_ins(c, s) ||
+	if (!check_restorable(c, s, dry_run, &n_warnings) || !discard_sign_ins(c, s) ||
 	    !offline_suspend_keys(c, s, store_index(s) + 1, &n_keys))
 		return CLI_FAILED;
 	offline_warn_about_revocations("after the backup");
@@ -243,7 +251,7 @@ static int restore_locked(const struct cli *c, const struct archive_header *head
 }
 
 /* The file is read first, because often only root can. */
-static int restore_backup(const struct cli *c, const char *path, bool dry_run)
+static int restore_backup(struct cli *c, const char *path, bool dry_run)
 {
 	struct archive_header header;
 	struct store *s;
