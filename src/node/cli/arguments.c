@@ -247,8 +247,10 @@ static int add_flag(struct cli *c, const struct cli_command *cmd, const struct g
 	optind = 0;
 	found = getopt_long(argc + 1, argv - 1, table->letters, table->options, NULL);
 	is_valid = found != '?' && found != ':';
+	if (!is_valid)
+		found = optopt;
 	for (size_t i = 0; table->options[i].name != NULL; i++) {
-		if (table->options[i].val == (is_valid ? found : optopt))
+		if (table->options[i].val == found)
 			flag = &cmd->flags[i];
 	}
 	/* getopt_long() also matches abbreviations, but --force must never be guessed. */
