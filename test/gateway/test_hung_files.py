@@ -69,9 +69,10 @@ def wait_reported(node, error):
 
 
 def assert_sandbox_refused(user, upstream, error):
-    """Only the operator learns the cause, because callers never see a process's stderr."""
+    """Only the operator learns the path, because callers never see a process's stderr."""
     response = remember(user, upstream)
-    assert "exited with status 126" in response and "The call did not run" in response
+    assert "a file system that it needs does not respond" in response
+    assert "The call did not run" in response
     assert NOT_RESPONDING not in response
     wait_reported(user.node, f"sandbox: cannot grant or hide {error}")
 

@@ -303,7 +303,10 @@ def test_files_over_the_disk_quota():
             (home,) = json.loads(node.admin("home", "list", "alice", "--json").text)
             assert home["status"] == "over quota"
             assert home["bytes"] > 100 << 20
-            assert "ok" not in alice.initialize().call("a_run", code="pass").split()
+            refusal = alice.initialize().call("a_run", code="pass")
+            assert "files exceed the disk quota" in refusal
+            assert "The call did not run" in refusal
+            assert home["id"] not in refusal
             assert team.User(node, "bob").initialize().call("a_run", code="pass") == "ok "
             wait_until(
                 lambda: node.admin("home", "clear", home["id"], code=None).returncode == 0,

@@ -19,6 +19,7 @@
 #include "upstream/process/cgroup_tree.h"
 #include "upstream/process/confinement.h"
 #include "upstream/process/pool.h"
+#include "upstream/sandbox/refusal.h"
 
 enum {
 	STEP_TIMEOUT_MS = 600 * 1000,
@@ -266,10 +267,20 @@ static const char *step_program(const struct package *package)
 	return package->recipe.command.manager == PACKAGE_NPM ? "npm" : "uv";
 }
 
+/* Returns NULL unless the launcher has refused to start the installer. */
+static const char *find_refusal(const struct package *package,
+                                const struct subprocess_result *result)
+{
+	if (package->step != STEP_INSTALLING || package->upstream->config->sandbox == NULL)
+		return NULL;
+	return result->reason == SUBPROCESS_EXITED ? sandbox_describe_refusal(result->code) : NULL;
+}
+
 static void on_step_exit(void *arg, const struct subprocess_result *result)
 {
 	struct package *package = arg;
 	const pid_t pid = subprocess_pid(package->child);
+	const char *refusal = find_refusal(package, result);
 	char killed[128];
 	char cause[192];
 
@@ -288,6 +299,9 @@ static void on_step_exit(void *arg, const struct subprocess_result *result)
 	}
 	if (cgroup_tree_describe_kill(pid, killed, sizeof killed))
 		(void)snprintf(cause, sizeof cause, "%s was %s", step_program(package), killed);
+	else if (refusal != NULL)
+		(void)snprintf(cause, sizeof cause, "%s cannot start: %s", step_program(package),
+		               refusal);
 	else if (result->reason == SUBPROCESS_EXITED || result->reason == SUBPROCESS_SIGNALED)
 		(void)snprintf(cause, sizeof cause, "%s %s %d", step_program(package),
 		               result->reason == SUBPROCESS_EXITED ? "exited with status"

@@ -43,8 +43,10 @@ static const struct timespec long_ago[2];
 static void make_directory(const char *path)
 {
 	if (mkdir(path, S_IRWXU) != 0 && errno != EEXIST)
-		launcher_fail("cannot create the private directory %s: %s; check upstream_home_dir",
-		              path, strerror(errno));
+		launcher_refuse(
+		    SANDBOX_REFUSED_HOME,
+		    "cannot create the private directory %s: %s; check upstream_home_dir", path,
+		    strerror(errno));
 }
 
 /* Nodes may share /tmp, and have entries with the same name. */
@@ -190,7 +192,8 @@ static void lock_entry(const char *entry, struct private_dirs *dirs)
 		}
 		(void)close(fd);
 	}
-	launcher_fail("cannot lock the private directory %s: %s", entry, strerror(errno));
+	launcher_refuse(SANDBOX_REFUSED_HOME, "cannot lock the private directory %s: %s", entry,
+	                strerror(errno));
 }
 
 struct private_dirs home_open(const struct sandbox_policy *policy)
@@ -202,16 +205,18 @@ struct private_dirs home_open(const struct sandbox_policy *policy)
 	make_directory(policy->homes);
 	root = realpath(policy->homes, NULL);
 	if (root == NULL)
-		launcher_fail("cannot resolve %s: %s", policy->homes, strerror(errno));
+		launcher_refuse(SANDBOX_REFUSED_HOME, "cannot resolve %s: %s", policy->homes,
+		                strerror(errno));
 	dirs.entry = launcher_format("%s/%s", root, policy->home_id);
 	error = apply_fate(root, dirs.entry, (int64_t)policy->removal_ms, fate_at_start);
 	if (error != 0)
-		launcher_fail("cannot move another user's home %s away: %s", dirs.entry,
-		              strerror(error));
+		launcher_refuse(SANDBOX_REFUSED_HOME, "cannot move another user's home %s away: %s",
+		                dirs.entry, strerror(error));
 	if (home_entry_is_over_quota(dirs.entry))
-		launcher_fail("the home %s is over its disk quota: free some space, or delete it "
-		              "with `erlmcp-admin home clear`",
-		              policy->home_id);
+		launcher_refuse(SANDBOX_REFUSED_QUOTA,
+		                "the home %s is over its disk quota: free some space, or delete it "
+		                "with `erlmcp-admin home clear`",
+		                policy->home_id);
 	lock_entry(dirs.entry, &dirs);
 	dirs.home = launcher_format("%s/home", dirs.entry);
 	dirs.tmp = launcher_format("%s/tmp", dirs.entry);
@@ -220,8 +225,9 @@ struct private_dirs home_open(const struct sandbox_policy *policy)
 	if (error == 0)
 		error = record_facts(dirs.entry, policy);
 	if (error != 0)
-		launcher_fail("cannot record the owner of %s: %s; check upstream_home_dir",
-		              dirs.home, strerror(error));
+		launcher_refuse(SANDBOX_REFUSED_HOME,
+		                "cannot record the owner of %s: %s; check upstream_home_dir",
+		                dirs.home, strerror(error));
 	make_directory(dirs.home);
 	make_directory(dirs.tmp);
 	dirs.tmp_alias = shorten(dirs.tmp, dirs.entry);
@@ -248,7 +254,7 @@ struct string_list home_read_write_paths(const char *homes)
 			                launcher_format("%.*s", (int)strcspn(line, "\n"), line));
 	}
 	if (file == NULL || ferror(file) != 0)
-		launcher_fail("cannot read %s: %s", name, strerror(errno));
+		launcher_refuse(SANDBOX_REFUSED_HOME, "cannot read %s: %s", name, strerror(errno));
 	(void)fclose(file);
 	return paths;
 }
@@ -267,8 +273,9 @@ void home_record_write_path(const char *homes, const char *path)
 	}
 	fd = open(name, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR);
 	if (fd < 0 || write(fd, line, strlen(line)) != (ssize_t)strlen(line) || fsync(fd) != 0)
-		launcher_fail("cannot write %s: %s; check upstream_home_dir", name,
-		              strerror(errno));
+		launcher_refuse(SANDBOX_REFUSED_HOME,
+		                "cannot write %s: %s; check upstream_home_dir", name,
+		                strerror(errno));
 	(void)close(fd);
 }
 

@@ -163,8 +163,9 @@ static void grant_program(struct ruleset *r, const char *path)
 		return;
 	ruleset_fail_if_hung(r, path);
 	if (!ruleset_grant(r, path, GRANT_IMPLICIT))
-		launcher_fail("%s is inside a protected path, such as the data directory; move it",
-		              path);
+		launcher_refuse(
+		    SANDBOX_REFUSED_SETTINGS,
+		    "%s is inside a protected path, such as the data directory; move it", path);
 	if (real != NULL)
 		grant_surroundings(r, parent_of(real));
 	if (dir != NULL && (real == NULL || strcmp(dir, parent_of(real)) != 0))

@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "upstream/sandbox/policy.h"
+#include "upstream/sandbox/refusal.h"
 #include "upstream/sandbox/sandbox.h"
 
 /* Part of a message, for the path of a link from ruleset_resolve(). */
@@ -54,12 +55,15 @@ struct private_dirs {
 	int lock_fd;
 };
 
-/* launcher.c */
+/* launcher_strings.c */
 
-enum { EXIT_CANNOT_EXECUTE = 126, EXIT_NOT_FOUND = 127 }; /* as in the shell */
-
-/* Write a printf-style message to stderr and exit with code 126. */
-[[noreturn]] void launcher_fail(const char *fmt, ...) PRINTF(1, 2);
+/* Write a printf-style message to stderr, and exit with the refusal's code. */
+[[noreturn]] void launcher_refuse(enum sandbox_refusal refusal, const char *fmt, ...) PRINTF(2, 3);
+#define launcher_fail(...) launcher_refuse(SANDBOX_REFUSED_SETUP, __VA_ARGS__)
+/* Before fork(), prepare launcher_child_has_refused(). Returns false, with errno, on failure. */
+bool launcher_watch_child(void);
+/* Return whether the child, which has exited, did so in launcher_refuse() before execve(). */
+bool launcher_child_has_refused(void);
 /* Return a new printf-style string. */
 char *launcher_format(const char *fmt, ...) PRINTF(1, 2);
 /* Append item to list, without copying it. */

@@ -90,7 +90,8 @@ static void fail_if_needed_path_hangs(const struct sandbox_policy *policy)
 	const struct string_list needed = policy_values(policy, SANDBOX_HUNG_NEEDED);
 
 	if (needed.n > 0)
-		launcher_fail("cannot grant or hide %s: " NOT_RESPONDING, needed.items[0]);
+		launcher_refuse(SANDBOX_REFUSED_HUNG_PATH,
+		                "cannot grant or hide %s: " NOT_RESPONDING, needed.items[0]);
 }
 
 static void grant_all(struct ruleset *r, const struct sandbox_policy *policy,
@@ -101,7 +102,8 @@ static void grant_all(struct ruleset *r, const struct sandbox_policy *policy,
 	for (size_t i = 0; i < paths.n; i++) {
 		ruleset_fail_if_hung(r, paths.items[i]);
 		if (!ruleset_grant(r, paths.items[i], kind))
-			launcher_fail(
+			launcher_refuse(
+			    SANDBOX_REFUSED_SETTINGS,
 			    "%s is protected because it holds the node's data or secrets; "
 			    "remove it from \"sandbox\"",
 			    paths.items[i]);
@@ -166,7 +168,8 @@ static struct destinations *read_destinations(const struct sandbox_policy *polic
 
 	while ((rule = sandbox_policy_next(policy, SANDBOX_NETWORK, &position)) != NULL) {
 		if (!network_policy_add_rule(&destinations.policy, rule))
-			launcher_fail("the network rule %s is invalid", rule);
+			launcher_refuse(SANDBOX_REFUSED_SETTINGS, "the network rule %s is invalid",
+			                rule);
 	}
 	if (destinations.policy.n_rules == 0)
 		destinations.policy.has_default = !destinations.policy.offline;
@@ -202,15 +205,18 @@ static void enter_configured_directory(struct ruleset *r, const char *dir, const
 	char entered[PATH_MAX];
 
 	if (link != NULL)
-		launcher_fail("cannot enter the working directory %s: " UNTRUSTED_LINK
-		              "; set \"cwd\" to its target instead",
-		              dir, link);
+		launcher_refuse(SANDBOX_REFUSED_SETTINGS,
+		                "cannot enter the working directory %s: " UNTRUSTED_LINK
+		                "; set \"cwd\" to its target instead",
+		                dir, link);
 	installation_grant_directory(r, dir);
 	if (chdir(canonical) != 0 || getcwd(entered, sizeof entered) == NULL)
-		launcher_fail("%s: cannot enter the working directory: %s", command,
-		              strerror(errno));
+		launcher_refuse(SANDBOX_REFUSED_SETTINGS,
+		                "%s: cannot enter the working directory: %s", command,
+		                strerror(errno));
 	if (strcmp(entered, canonical) != 0)
-		launcher_fail("the working directory %s was replaced during the start", dir);
+		launcher_refuse(SANDBOX_REFUSED_SETTINGS,
+		                "the working directory %s was replaced during the start", dir);
 }
 
 /* The node's own working directory is not readable, and many tools fail on the files they find
@@ -220,8 +226,8 @@ static void enter_directory(struct ruleset *r, const char *dir, char *const *arg
 	if (dir != NULL)
 		enter_configured_directory(r, dir, argv[0]);
 	else if (!uses_relative_path(argv) && chdir(home) != 0)
-		launcher_fail("%s: cannot enter the working directory: %s", argv[0],
-		              strerror(errno));
+		launcher_refuse(SANDBOX_REFUSED_HOME, "%s: cannot enter the working directory: %s",
+		                argv[0], strerror(errno));
 }
 
 static void grant_command(struct ruleset *r, const struct sandbox_policy *policy,
@@ -328,11 +334,13 @@ static void set_java_directories(struct string_list *env, const char *command)
 	/* Landlock does not affect access(), so no grant would help. The node would advise one if
 	 * the message said "Permission denied". */
 	if (error == EACCES && access(program, X_OK) != 0)
-		launcher_fail("%s: not executable; let the node's user execute it", argv[0]);
+		launcher_refuse(SANDBOX_REFUSED_PROGRAM,
+		                "%s: not executable; let the node's user execute it", argv[0]);
 	if (error != ENOENT)
-		launcher_fail("%s: cannot execute: %s", argv[0], strerror(error));
-	(void)fprintf(stderr, "%s: the program or its interpreter does not exist\n", argv[0]);
-	_exit(EXIT_NOT_FOUND);
+		launcher_refuse(SANDBOX_REFUSED_PROGRAM, "%s: cannot execute: %s", argv[0],
+		                strerror(error));
+	launcher_refuse(SANDBOX_REFUSED_PROGRAM,
+	                "%s: the program or its interpreter does not exist", argv[0]);
 }
 
 [[noreturn]] static void launch(struct ruleset *r, const struct sandbox_policy *policy, char **argv)
@@ -372,10 +380,9 @@ static void set_java_directories(struct string_list *env, const char *command)
 	enter_directory(r, policy->directory, argv, dirs.home);
 	program =
 	    installation_find_program(argv[0], search_path == NULL ? DEFAULT_PATH : search_path);
-	if (program == NULL) {
-		(void)fprintf(stderr, "%s: no such program in this node's PATH\n", argv[0]);
-		_exit(EXIT_NOT_FOUND);
-	}
+	if (program == NULL)
+		launcher_refuse(SANDBOX_REFUSED_PROGRAM, "%s: no such program in this node's PATH",
+		                argv[0]);
 	grant_command(r, policy, program, argv);
 	if (policy->package_executable != NULL)
 		program = use_executable(policy->package_executable, argv, &env);

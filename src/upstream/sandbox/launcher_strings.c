@@ -2,11 +2,28 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "upstream/sandbox/internal.h"
 
-void launcher_fail(const char *fmt, ...)
+/* The child's copy closes in execve(), so the command cannot use it. */
+static int refusal_fd = -1;
+
+bool launcher_watch_child(void)
+{
+	refusal_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	return refusal_fd >= 0;
+}
+
+bool launcher_child_has_refused(void)
+{
+	eventfd_t count;
+
+	return eventfd_read(refusal_fd, &count) == 0;
+}
+
+void launcher_refuse(enum sandbox_refusal refusal, const char *fmt, ...)
 {
 	va_list args;
 
@@ -15,7 +32,9 @@ void launcher_fail(const char *fmt, ...)
 	(void)vfprintf(stderr, fmt, args);
 	(void)fputc('\n', stderr);
 	va_end(args);
-	_exit(EXIT_CANNOT_EXECUTE);
+	if (refusal_fd >= 0)
+		(void)eventfd_write(refusal_fd, 1);
+	_exit((int)refusal);
 }
 
 char *launcher_format(const char *fmt, ...)

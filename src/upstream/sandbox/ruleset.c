@@ -274,7 +274,8 @@ static void check_searchable(const struct ruleset *r, const char *dir)
 	const char *hung = find_below(&r->hung, dir, false);
 
 	if (hung != NULL)
-		launcher_fail("cannot grant or hide %s: " NOT_RESPONDING, hung);
+		launcher_refuse(SANDBOX_REFUSED_HUNG_PATH,
+		                "cannot grant or hide %s: " NOT_RESPONDING, hung);
 }
 
 /* Add the entries of dir to paths. Returns false if dir cannot be listed. */
@@ -395,7 +396,8 @@ void ruleset_fail_if_hung(const struct ruleset *r, const char *path)
 	const char *link;
 
 	if (is_within_any(ruleset_resolve(r, path, &link), &r->hung))
-		launcher_fail("cannot grant access to %s: " NOT_RESPONDING, path);
+		launcher_refuse(SANDBOX_REFUSED_HUNG_PATH,
+		                "cannot grant access to %s: " NOT_RESPONDING, path);
 }
 
 bool ruleset_hides(const struct ruleset *r, const char *path)

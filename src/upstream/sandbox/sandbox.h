@@ -111,7 +111,7 @@ const char *sandbox_host_problem(unsigned abi);
 void sandbox_discard(const char *homes, const char *path);
 
 /* Run as the launcher: apply the policy in the environment, and execute argv[1] with the arguments
- * that follow. On failure, writes the cause to stderr and exits with code 126 or 127. Without
+ * that follow. On failure, writes the cause to stderr and exits with a code from refusal.h. Without
  * argv[1], deletes what has expired in SANDBOX_HOMES, and the entries of removed users. It reads
  * those from stdin, as lines with a SANDBOX_OWNER_ID, a space and a SANDBOX_REMOVAL. */
 [[noreturn]] void sandbox_launcher_main(char **argv);

@@ -107,6 +107,15 @@ static long handle_call(const struct caller *caller, const struct destinations *
 	}
 }
 
+/* The command must not be able to pose as a launcher that has refused to start it. */
+static int choose_exit_code(int code)
+{
+	if (sandbox_describe_refusal(code) == NULL || launcher_child_has_refused())
+		return code;
+	(void)dprintf(STDERR_FILENO, SANDBOX_NOTICE "the command exited with status %d\n", code);
+	return 1;
+}
+
 /* The node then kills the process group, with everything that the command left behind. */
 [[noreturn]] static void exit_like(int status)
 {
@@ -120,7 +129,7 @@ static long handle_call(const struct caller *caller, const struct destinations *
 		(void)sigprocmask(SIG_UNBLOCK, &fatal, NULL);
 		(void)raise(WTERMSIG(status));
 	}
-	_exit(WIFEXITED(status) ? WEXITSTATUS(status) : 1);
+	_exit(WIFEXITED(status) ? choose_exit_code(WEXITSTATUS(status)) : 1);
 }
 
 /* The node signals the whole group. An operator signals the process that the log names. */
@@ -303,7 +312,8 @@ void supervisor_start(struct ruleset *ruleset, struct destinations *destinations
 	fds[POLL_SIGNALS].fd = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
 	fds[POLL_SOCKETS].fd = socket_table_open();
 	if (fds[POLL_NODE].fd < 0 || fds[POLL_SIGNALS].fd < 0 || fds[POLL_SOCKETS].fd < 0 ||
-	    !lead_process_group() || prctl(PR_SET_CHILD_SUBREAPER, 1L, 0L, 0L, 0L) != 0 ||
+	    !launcher_watch_child() || !lead_process_group() ||
+	    prctl(PR_SET_CHILD_SUBREAPER, 1L, 0L, 0L, 0L) != 0 ||
 	    socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, channel) != 0)
 		launcher_fail("cannot start the supervisor: %s", strerror(errno));
 	relay_open();

@@ -30,8 +30,9 @@
 #include "upstream/sandbox/internal.h"
 
 /* Enforce ruleset and fork. Returns in the child, which is then completely confined. The parent
- * supervises it and its descendants, and ends with the child's exit code or signal. It erases the
- * NULL-terminated command from its own command line. Sets destinations->files. */
+ * supervises it and its descendants, and ends with the child's exit code or signal, but see
+ * refusal.h. It erases the NULL-terminated command from its own command line. Sets
+ * destinations->files. */
 void supervisor_start(struct ruleset *ruleset, struct destinations *destinations,
                       char *const *command);
 

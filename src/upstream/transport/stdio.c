@@ -18,6 +18,7 @@
 #include "upstream/process/cgroup_tree.h"
 #include "upstream/process/confinement.h"
 #include "upstream/process/pool.h"
+#include "upstream/sandbox/refusal.h"
 
 enum {
 	UNTRACKED_INPUT_MAX = 64 << 10,            /* smaller queues are not charged to users */
@@ -36,6 +37,7 @@ struct stdio_transport {
 	const struct upstream *upstream;
 	struct subprocess *child;
 	struct package_version *version; /* that the child runs, or NULL */
+	bool is_sandboxed;               /* when it started */
 	int64_t started_ms;
 	struct rpc_outline oversized; /* of the line that is being discarded */
 	uint64_t written;             /* bytes of input so far */
@@ -84,8 +86,15 @@ static void report_own_exit(const struct stdio_transport *stdio,
                             char ret_reason[UPSTREAM_REASON_MAX])
 {
 	const int64_t uptime_ms = upstream_set_now_ms(stdio->upstream->set) - stdio->started_ms;
+	const bool is_launchers_code = stdio->is_sandboxed && end->reason == SUBPROCESS_EXITED;
+	const char *refusal = is_launchers_code ? sandbox_describe_refusal(end->code) : NULL;
 	char ending[64];
 
+	if (refusal != NULL) {
+		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "cannot start: %s", refusal);
+		stdio->ops.on_exit(stdio->ops.arg, refusal);
+		return;
+	}
 	(void)snprintf(ending, sizeof ending, "%s %d",
 	               end->reason == SUBPROCESS_EXITED ? "exited with status"
 	                                                : "terminated by signal",
@@ -259,6 +268,7 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	*stdio = (struct stdio_transport){.transport = {&type},
 	                                  .ops = *ops,
 	                                  .upstream = up,
+	                                  .is_sandboxed = up->config->sandbox != NULL,
 	                                  .started_ms = upstream_set_now_ms(up->set)};
 	stdio->version = package_acquire(up->package, argv, &owner.package);
 	if (stdio->version != NULL)
