@@ -434,11 +434,15 @@ static int lock_if_expired(const char *entry)
 	return -1;
 }
 
-static bool may_have_users_files(const char *entry)
+/* The home of a shared or cluster server has the files of all its users. Nothing tells it from the
+ * other homes that an upstream owns, of which there is one for each purpose. */
+static bool may_have_users_files(const char *entry, int fd)
 {
+	char owner[HOME_FACT_SIZE];
 	int64_t rank;
 
-	if (is_discarded(entry) || !home_entry_has_user(entry))
+	if (is_discarded(entry) || faccessat(fd, TEMPORARY_MARKER, F_OK, 0) == 0 ||
+	    home_fact_read(entry, HOME_FACT_OWNER, owner) == ENOENT)
 		return false;
 	return home_entry_rank(entry, &rank) != 0 || rank != 0;
 }
@@ -451,7 +455,7 @@ static void delete_what_has_expired(const char *entry)
 
 	if (lock_fd < 0)
 		return;
-	if (may_have_users_files(entry))
+	if (may_have_users_files(entry, lock_fd))
 		home_entry_clear_caches(entry);
 	else
 		error = home_entry_delete(entry);

@@ -41,7 +41,7 @@ enum {
 	SANDBOX_ABI_SOCKETS = 9,  /* Unix sockets in the file system */
 };
 
-/* Caches, and homes without a user, are deleted after they have been unused for this many days. */
+/* Caches, and homes with nothing else, are deleted after this many days without use. */
 enum { SANDBOX_HOME_RETENTION_DAYS = 7 };
 
 /* A file in SANDBOX_HOMES with one line for each SANDBOX_WRITE path that has ever been granted,
