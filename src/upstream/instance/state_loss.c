@@ -173,8 +173,6 @@ void state_loss_describe(const struct instance *inst, const struct call *call,
 /* Return what later results say, once the note and its reminders have been sent. */
 static enum file_loss find_lasting_loss(const struct instance *inst)
 {
-	if (inst->upstream->config->scope != UPSTREAM_SCOPE_USER)
-		return FILES_KEPT;
 	if (inst->file_loss == FILES_ABSENT || inst->file_loss == FILES_ABSENT_FROM_START)
 		return FILES_ABSENT;
 	return inst->file_loss == FILES_UNKNOWN ? FILES_UNKNOWN : FILES_KEPT;

@@ -3,8 +3,9 @@
  * A client may hide a large result from its model. A note in such a result is therefore followed by
  * up to three reminders, until a small result or an error has carried one.
  *
- * An instance per user cannot tell that user's conversations apart. While its files are or may be
- * absent, all of its results therefore say so. Those repetitions never make a call fail. */
+ * A response can be lost, and an instance cannot tell its user's conversations apart. While its
+ * files are or may be absent, all of its results therefore say so. Those repetitions never make a
+ * call fail. */
 #ifndef UPSTREAM_INSTANCE_STATE_LOSS_H
 #define UPSTREAM_INSTANCE_STATE_LOSS_H
 
