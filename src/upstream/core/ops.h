@@ -52,6 +52,8 @@ struct upstream_set_ops {
 	bool (*has_better_node)(void *arg, struct provider *p);
 	/* Return whether any other node could start an instance of the upstream. Optional. */
 	bool (*has_other_node)(void *arg, struct provider *p);
+	/* Return whether all members use home_entry_rank_by_size(). Optional. */
+	bool (*may_rank_by_size)(void *arg);
 	/* Return whether an operator has blocked a user's principal. user is its name, or "" if
 	 * that is not known. Optional. */
 	bool (*is_blocked)(void *arg, const char *principal, const char *user);

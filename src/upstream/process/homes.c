@@ -72,6 +72,17 @@ static int read_rank(const char *request, int option, struct buf *b)
 	return error;
 }
 
+/* Like read_rank(), after home_entry_rank_by_size(). */
+static int read_rank_by_size(const char *request, int option, struct buf *b)
+{
+	char entry[PATH_MAX];
+	int error;
+
+	(void)split_request(request, entry);
+	error = home_entry_rank_by_size(entry);
+	return error == 0 ? read_rank(request, option, b) : error;
+}
+
 /* The value is the fact's name, a space and its value. */
 static int create_fact(const char *request, int option, struct buf *b)
 {
@@ -258,12 +269,15 @@ static void add_name(struct homes *homes, const struct upstream *up, const char 
 int homes_find_rank(struct homes *homes, const struct upstream *up, const char *principal,
                     int64_t *ret)
 {
+	const struct upstream_set_ops *ops = &up->set->ops;
+	const bool is_by_size = ops->may_rank_by_size != NULL && ops->may_rank_by_size(ops->arg);
+	path_io_fn *read_fn = is_by_size ? read_rank_by_size : read_rank;
 	char value[HOME_FACT_SIZE];
 	char removal[32];
 	int error;
 
 	(void)snprintf(removal, sizeof removal, "%" PRId64, homes_find_removal(homes, principal));
-	error = run_for_principal(homes, up, principal, (struct operation){read_rank, "", removal},
+	error = run_for_principal(homes, up, principal, (struct operation){read_fn, "", removal},
 	                          value);
 	*ret = strtoll(value, NULL, 10);
 	if (*ret < 0) {

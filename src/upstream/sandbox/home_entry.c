@@ -26,6 +26,10 @@ enum {
 	VISITS_FOR_LATEST_MAX = 10000, /* that search is not repeated once it has found a file */
 };
 
+/* The fields of a rank by size, from the most significant. Together they stay below any Unix time
+ * in milliseconds since 2005. */
+enum { SIZE_BITS = 24, USE_BITS = 4, RANDOM_BITS = 12 };
+
 /* How the SANDBOX_OWNER_ID of an upstream begins. */
 #define UPSTREAM_OWNER_PREFIX "00"
 
@@ -163,11 +167,17 @@ void home_entry_set_over_quota(const char *entry, bool is_over_quota)
 
 /* --- Finding a user's files ------------------------------------------------------------------ */
 
+/* See find_files(). */
+struct found_files {
+	int64_t time_ms;
+	int64_t bytes;
+};
+
 /* Unlike fts(3), this reads no more of a large directory than it visits, and cannot be led out of
  * the home by a server that replaces a directory with a link. */
 struct walk {
 	bool wants_latest;
-	int64_t time_ms; /* see find_files() */
+	struct found_files found;
 	int depth;
 	DIR *streams[DEPTH_MAX];
 	size_t prefix_lengths[DEPTH_MAX];
@@ -190,7 +200,8 @@ static void note_file(struct walk *walk, const struct stat *st)
 
 	if (walk->wants_latest && st->st_mtime <= st->st_ctime)
 		time = st->st_mtim;
-	walk->time_ms = MAX(walk->time_ms, time.tv_sec > 0 ? to_ms(time) : 1);
+	walk->found.time_ms = MAX(walk->found.time_ms, time.tv_sec > 0 ? to_ms(time) : 1);
+	walk->found.bytes += MIN(st->st_size, INT64_MAX - walk->found.bytes);
 }
 
 /* Returns false if the directory exists but cannot be searched. */
@@ -250,9 +261,10 @@ static int step(struct walk *walk, const struct stat *home)
 	return 0;
 }
 
-/* Store in *ret_ms when any one of the user's files was changed, or with wants_latest when the
- * last one was written. It is 0 if there are none. Returns 0 or an errno value. */
-static int find_files(const char *entry, bool wants_latest, int64_t *ret_ms)
+/* Store in *ret when any one of the user's files was changed, or with wants_latest when the last
+ * one was written and their total size. The time is 0 if there are none. Returns 0 or an errno
+ * value. */
+static int find_files(const char *entry, bool wants_latest, struct found_files *ret)
 {
 	int visits_left = wants_latest ? VISITS_FOR_LATEST_MAX : VISITS_MAX;
 	struct walk walk = {.wants_latest = wants_latest};
@@ -260,12 +272,12 @@ static int find_files(const char *entry, bool wants_latest, int64_t *ret_ms)
 	struct stat home;
 	int error = 0;
 
-	*ret_ms = 0;
+	*ret = (struct found_files){0};
 	if (lstat(join(entry, "home", path), &home) != 0)
 		return errno == ENOENT ? 0 : errno;
 	if (!enter_directory(&walk, AT_FDCWD, path))
 		note_file(&walk, &home);
-	while (walk.depth > 0 && error == 0 && (wants_latest || walk.time_ms == 0)) {
+	while (walk.depth > 0 && error == 0 && (wants_latest || walk.found.time_ms == 0)) {
 		if (visits_left-- == 0) {
 			note_file(&walk, &home);
 			break;
@@ -274,7 +286,7 @@ static int find_files(const char *entry, bool wants_latest, int64_t *ret_ms)
 	}
 	while (walk.depth > 0)
 		(void)closedir(walk.streams[--walk.depth]);
-	*ret_ms = walk.time_ms;
+	*ret = walk.found;
 	return error;
 }
 
@@ -293,9 +305,10 @@ static int store_rank(const char *entry)
 {
 	char value[HOME_FACT_SIZE];
 	const bool is_unplaced = home_fact_read(entry, HOME_FACT_REMOVAL, value) == ENOENT;
+	struct found_files found;
+	const int error = find_files(entry, is_unplaced, &found);
+	int64_t rank = found.time_ms;
 	int64_t claimed_rank;
-	int64_t rank;
-	const int error = find_files(entry, is_unplaced, &rank);
 
 	if (error != 0 || rank == 0)
 		return error;
@@ -311,14 +324,59 @@ static int store_rank(const char *entry)
 int home_entry_rank(const char *entry, int64_t *ret)
 {
 	char value[HOME_FACT_SIZE];
-	int error = home_fact_read(entry, HOME_FACT_RANK, value);
+	int error = home_fact_read(entry, HOME_FACT_SIZE_RANK, value);
 
+	if (error == ENOENT)
+		error = home_fact_read(entry, HOME_FACT_RANK, value);
 	if (error == ENOENT) {
 		error = store_rank(entry);
 		(void)home_fact_read(entry, HOME_FACT_RANK, value);
 	}
 	*ret = strtoll(value, NULL, 10);
 	return error;
+}
+
+/* Sizes are exact up to 8 MiB, and have steps of 16 KiB up to 128 GiB. A database often has the
+ * same size with and without rows, so the home that was written for longer comes next. The random
+ * bits keep equal homes from being taken for one on a shared disk. */
+static int64_t compute_size_rank(int64_t bytes, int64_t used_s, uint16_t random)
+{
+	const int64_t half = 1 << (SIZE_BITS - 1);
+	const int64_t size = MIN(bytes, half) + MIN(bytes / 16384, half - 1);
+	int64_t use = 0; /* the logarithm of used_s */
+
+	while (use < (1 << USE_BITS) - 1 && used_s >= 1 << use)
+		use++;
+	return -1 - (((size << USE_BITS) + use) << RANDOM_BITS) - random % (1 << RANDOM_BITS);
+}
+
+/* The time at which the owner was recorded is that of the entry's creation. */
+int home_entry_rank_by_size(const char *entry)
+{
+	char value[HOME_FACT_SIZE];
+	struct found_files found;
+	char path[PATH_MAX];
+	struct stat owner;
+	uint16_t random;
+	int64_t used_s = 0;
+	int error;
+
+	if (home_fact_read(entry, HOME_FACT_REMOVAL, value) != ENOENT ||
+	    home_fact_read(entry, HOME_FACT_SIZE_RANK, value) != ENOENT)
+		return 0;
+	if (home_fact_read(entry, HOME_FACT_RANK, value) == 0 &&
+	    strtoll(value, NULL, 10) == read_claimed_rank(entry))
+		return 0;
+	error = find_files(entry, true, &found);
+	if (error != 0 || found.time_ms == 0)
+		return error;
+	if (getrandom(&random, sizeof random, 0) != (ssize_t)sizeof random)
+		return errno;
+	if (lstat(join(entry, HOME_FACT_OWNER, path), &owner) == 0)
+		used_s = found.time_ms / 1000 - owner.st_mtime;
+	(void)snprintf(value, sizeof value, "%" PRId64,
+	               compute_size_rank(found.bytes, used_s, random));
+	return home_fact_create(entry, HOME_FACT_SIZE_RANK, value);
 }
 
 /* --- Deleting -------------------------------------------------------------------------------- */

@@ -24,6 +24,8 @@
 #define HOME_FACT_REMOVAL "removal"
 /* See home_entry_rank(). */
 #define HOME_FACT_RANK "rank"
+/* See home_entry_rank_by_size(). */
+#define HOME_FACT_SIZE_RANK "size-rank"
 /* The names of the upstream and of the user, for operators. */
 #define HOME_FACT_SERVER "server"
 #define HOME_FACT_USER   "user"
@@ -92,8 +94,17 @@ void home_entry_set_over_quota(const char *entry, bool is_over_quota);
  * original. A rank is stored when files are first seen, and never changes. Entries without a
  * HOME_FACT_REMOVAL come first, the most recently written leading. The others follow in the order
  * in which they got files, but always after the original that this node knows of, so that a wrong
- * clock cannot promote one. Returns 0 or an errno value. */
+ * clock cannot promote one. Only home_entry_rank_by_size() can overrule a rank. Returns 0 or an
+ * errno value. */
 int home_entry_rank(const char *entry, int64_t *ret);
+
+/* Rank an entry without a HOME_FACT_REMOVAL by its size instead, once, unless the nodes have chosen
+ * it as the original. The most recently written entry is often one that an upgrade has just made,
+ * in which a server has only created its files.
+ *
+ * Such ranks follow those by time, so an earlier choice holds. A node of 0.11.0 would therefore
+ * always win: call this only once there can be none. Returns 0 or an errno value. */
+int home_entry_rank_by_size(const char *entry);
 
 /* Delete the contents of "tmp" and of the caches in "home", as far as possible. */
 void home_entry_clear_caches(const char *entry);

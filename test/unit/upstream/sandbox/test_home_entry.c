@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "upstream/sandbox/deletion.h"
 #include "upstream/sandbox/home_entry.h"
 
@@ -103,6 +104,65 @@ TEST(file_dated_in_the_future_does_not_promote_an_old_home)
 	make_entry(false);
 	make_file(HOME "/notes", next_year_s);
 	assert_in_range(-find_rank() / 1000, 1, next_year_s - 86400);
+	remove_entry();
+}
+
+/* Return the rank of an entry that was created at the time 1000, and has one file and a cache. */
+static int64_t rank_old_home(off_t bytes, time_t written_s)
+{
+	const struct timespec created[2] = {{.tv_sec = 1000}, {.tv_sec = 1000}};
+	int64_t rank;
+
+	make_entry(false);
+	assert_int_equal(home_fact_create(ENTRY, HOME_FACT_OWNER, "01"), 0);
+	assert_int_equal(utimensat(AT_FDCWD, ENTRY "/owner", created, AT_SYMLINK_NOFOLLOW), 0);
+	make_directory(HOME "/.cache");
+	make_file(HOME "/.cache/index", 1);
+	assert_int_equal(truncate(HOME "/.cache/index", bytes == 0 ? 1000 : 0), 0);
+	make_file(HOME "/notes", 1);
+	assert_int_equal(truncate(HOME "/notes", bytes), 0);
+	make_file(HOME "/notes", written_s);
+	assert_int_equal(find_rank(), -written_s * 1000);
+	assert_int_equal(home_entry_rank_by_size(ENTRY), 0);
+	rank = find_rank();
+	assert_int_equal(truncate(HOME "/notes", 77), 0);
+	assert_int_equal(home_entry_rank_by_size(ENTRY), 0);
+	assert_int_equal(find_rank(), rank);
+	remove_entry();
+	return rank;
+}
+
+TEST(larger_old_home_precedes_a_newer_one)
+{
+	const off_t sizes[] = {0, 1, 8 << 20, (8 << 20) + 16384, 1L << 30, 1L << 36, 1L << 38};
+
+	assert_true(rank_old_home(0, 1000) < 0);
+	for (size_t i = 1; i < ARRAY_LEN(sizes); i++)
+		assert_true(rank_old_home(sizes[i], 1000) < rank_old_home(sizes[i - 1], 9000000));
+}
+
+TEST(old_home_that_was_used_precedes_one_that_was_only_set_up)
+{
+	assert_true(rank_old_home(8192, 1060) < rank_old_home(8192, 1001));
+}
+
+TEST(rank_by_size_follows_a_rank_by_time)
+{
+	assert_true(rank_old_home(1L << 38, 9000000) > -1700000000000);
+}
+
+TEST(chosen_old_home_keeps_its_rank)
+{
+	make_entry(false);
+	make_file(HOME "/notes", 3000);
+	assert_int_equal(find_rank(), -3000000);
+	assert_int_equal(home_fact_create("homes/" HOME_CLAIMS_DIRECTORY, "id", "0 -3000000 a"), 0);
+	assert_int_equal(home_entry_rank_by_size(ENTRY), 0);
+	assert_int_equal(find_rank(), -3000000);
+	assert_int_equal(home_fact_replace("homes/" HOME_CLAIMS_DIRECTORY, "id", NULL), 0);
+	assert_int_equal(home_fact_create(ENTRY, HOME_FACT_REMOVAL, "0"), 0);
+	assert_int_equal(home_entry_rank_by_size(ENTRY), 0);
+	assert_int_equal(find_rank(), -3000000);
 	remove_entry();
 }
 
