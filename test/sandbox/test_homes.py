@@ -1,18 +1,21 @@
 """A server's files stay with their user. See "Home directories" in doc/guides/sandbox.md."""
 
+import hashlib
 import json
 import os
 import pathlib
+import re
 import shutil
+import subprocess
 import time
 
 import pytest
 
 import team
 from gateway import Gateway, rewrite
-from host import previous_release
+from host import KERNEL_ABI, previous_release
 from identity_provider import Provider
-from lab import WAIT_TIMEOUT_S, wait_until
+from lab import WAIT_TIMEOUT_S, build_directory, wait_until
 from sandbox_cluster import prepare_hostile_server
 
 ABSENT = "are absent until it can return"
@@ -20,6 +23,11 @@ UNKNOWN = "may have earlier files"
 LOAD = "result = open('notes').read() if os.path.exists('notes') else 'none'"
 CACHE = "os.makedirs('.cache/tool', exist_ok=True); open('.cache/tool/index', 'w')"
 DAY_S = 86400
+# The exit codes in src/upstream/sandbox/refusal.h.
+REFUSALS = range(103, 109)
+REFUSED_PROGRAM = 107
+
+needs_landlock = pytest.mark.skipif(KERNEL_ABI < 2, reason="this kernel has no Landlock ABI 2")
 
 
 def cluster(n_nodes):
@@ -60,6 +68,40 @@ def homes(node, *arguments):
     return json.loads(node.admin("home", "list", *arguments, "--json").text)
 
 
+def plant(node, name, text, age_days):
+    """Give a user the home for the server a that 0.10.0 would have left, which has no rank."""
+    root = pathlib.Path(node.data, "homes")
+    wait_until((root / ".origin").exists, WAIT_TIMEOUT_S, "the node has homes")
+    key = (root / ".origin").read_bytes() + f"1:aprincipal\nuser:{name}".encode()
+    entry = root / hashlib.sha256(key).hexdigest()[:24]
+    for directory in ".erlmcp-home", "home", "tmp":
+        (entry / directory).mkdir(parents=True)
+    (entry / "owner").symlink_to("01" + hashlib.sha256(f"user:{name}".encode()).hexdigest()[2:32])
+    (entry / "home/notes").write_text(text, encoding="utf-8")
+    for path in "owner", "home/notes":
+        os.utime(entry / path, (time.time() - age_days * DAY_S,) * 2, follow_symlinks=False)
+
+
+def state_version(node):
+    status = node.eval("erlmcp_cluster_sync:get_sync_status().")
+    return int(re.search(r"state_version\s+=>\s+(\d+)", status)[1])
+
+
+def launch(root, *command, **policy):
+    """Run the launcher as a node does. Without a command, it sweeps. sandbox.h has the items."""
+    return subprocess.run(
+        ["erlmcp-sandbox", *command],
+        executable=os.path.join(build_directory(), "src/cmd/erlmcp"),
+        env={**os.environ, "a": "2", "o": str(root), **policy},
+        input="",
+        capture_output=True,
+        text=True,
+        check=False,
+        start_new_session=True,
+        timeout=WAIT_TIMEOUT_S,
+    )
+
+
 def start(*nodes):
     for node in nodes:
         node.start()
@@ -94,6 +136,42 @@ def three_nodes():
         yield lab.serve("a", "u")
 
 
+@needs_landlock
+def test_files_of_a_server_without_users_do_not_expire(tmp_path):
+    """a shared or cluster server loses only its caches, but the home of a trial is deleted"""
+    upstream = "00" + "a" * 30
+    script = "mkdir .cache; echo >.cache/index"
+    for name, command, policy in (
+        ("team", f"{script}; echo >notes", {}),
+        ("trial", f"{script}; echo >notes", {"y": "1"}),
+        ("caches", script, {}),
+    ):
+        assert launch(tmp_path, "sh", "-ec", command, i=name, O=upstream, **policy).returncode == 0
+        os.utime(tmp_path / name, (time.time() - 15 * DAY_S,) * 2)
+    assert launch(tmp_path).returncode == 0
+    assert [path.name for path in tmp_path.glob("[!.]*")] == ["team"]
+    home = tmp_path / "team" / "home"
+    assert (home / "notes").exists()
+    assert not (home / ".cache/index").exists()
+
+
+@needs_landlock
+def test_only_the_launcher_can_refuse(tmp_path):
+    """a refusal has its exit code also after the supervisor has started, and a command never has"""
+    root, program = tmp_path / "homes", tmp_path / "program"
+    program.write_text("#!/bin/no-such-interpreter\n", encoding="utf-8")
+    for mode in 0o644, 0o755:
+        program.chmod(mode)
+        assert launch(root, program, i="id").returncode == REFUSED_PROGRAM
+    assert launch(root, "no-such-program", i="id").returncode == REFUSED_PROGRAM
+    for code in REFUSALS:
+        result = launch(root, "sh", "-c", f"exit {code}", i="id")
+        assert result.returncode == 1
+        assert f"the command exited with status {code}" in result.stderr
+    for code in REFUSALS.start - 1, REFUSALS.stop, 126, 127:
+        assert launch(root, "sh", "-c", f"exit {code}", i="id").returncode == code
+
+
 def test_files_do_not_fork(three):
     """a session through any node finds the user's files, and one with only caches stays there"""
     first, *others = three.nodes
@@ -124,6 +202,7 @@ def test_node_with_the_files_is_drained(three, server):
     assert text.startswith("ok none")
     assert ABSENT in text
     save(carol, "meanwhile", server)
+    assert ABSENT in run(carol, LOAD, server), "the first response may have been lost"
     assert ABSENT in run(visit(carol, second), LOAD, server)
     first.admin("drain", "--cancel")
     wait_for_notes(carol, "original", server)
@@ -188,38 +267,46 @@ def test_node_with_the_files_is_down(three):
     assert "second choice" in notes(second)
 
 
-def test_homes_of_the_previous_release():
-    """of several homes, the most recently written is used after a rolling upgrade, and all are kept"""
+def test_homes_without_ranks():
+    """of several homes from 0.10.0, the largest is used unless 0.11.0 chooses, and all are kept"""
     with cluster(3) as lab:
-        current = lab.nodes[0].release
-        for node in lab.nodes:
-            node.release = previous_release()
-        first, second, third = lab.serve("a", "u").nodes
-        alice, gone = team.User(first, "alice"), team.User(first, "gone").initialize()
-        save(gone, "of a removed user")
+        first, second, third = lab.nodes
+        third.release = previous_release()
+        lab.serve("a", "u")
+        alice, amy, ann, ben, _ = (
+            team.User(first, name) for name in ("alice", "amy", "ann", "ben", "gone")
+        )
+        for user, older, newer in (amy, first, third), (ann, third, first):
+            plant(older, user.name, "older and larger", 2)
+            plant(newer, user.name, "newer", 1)
+            assert run(visit(user, older), LOAD) == "ok newer"
+        plant(first, "alice", "of alice", 3)
+        plant(second, "alice", "less", 2)
+        plant(third, "alice", "", 1)
+        # This makes 0.11.0 store a rank, as its sweep does, but it compares nothing.
+        assert [home["status"] for home in homes(third, "alice")] == ["has files"]
+        plant(third, "ben", "of ben", 1)
+        plant(first, "gone", "of a removed user", 1)
         first.admin("user", "remove", "gone")
-        reused = team.User(first, "reused").initialize()
-        save(reused, "of a forgotten user")
-        first.admin("user", "remove", "reused")
-        first.admin("user", "unblock", "reused")
-        ben = team.User(third, "ben").initialize()
-        save(ben, "of ben")
-        save(visit(alice, first), "older")
-        save(visit(alice, third), "newer")
-        for node in lab.nodes:
-            node.stop(drain=False)
-            node.release = current
-            start(node)
-            if node is first:
-                # It cannot ask the others yet, and that must not promote its own home.
-                save(visit(alice, first), "older, and changed")
+        wait_until(lambda: "of a removed user" not in notes(first), WAIT_TIMEOUT_S, "the deletion")
+
+        third.stop(drain=False)
+        third.release = first.release
+        start(third)
+        wait_until(
+            lambda: all(state_version(node) >= 5 for node in lab.nodes),
+            WAIT_TIMEOUT_S,
+            "the upgrade is complete",
+        )
         lab.wait_ready()
-        wait_for_notes(visit(alice, second), "newer")
-        assert run(visit(alice, first), LOAD) == "ok newer"
-        remove_unknown_user(first, "reused")
-        wait_until(lambda: notes(first) == ["older, and changed"], WAIT_TIMEOUT_S, "the deletion")
-        (copy,) = homes(first, "alice")
+        for session in [visit(alice, node) for node in reversed(lab.nodes)]:
+            wait_for_notes(session, "of alice")
+        for user, older in (amy, first), (ann, third):
+            wait_for_notes(visit(user, older), "newer")
+            assert run(visit(user, older), LOAD) == "ok newer"
+        (copy,) = homes(second, "alice")
         assert (copy["server"], copy["status"]) == ("a", "set aside")
+        assert "less" in notes(second)
         assert any(node.log.grep("user:alice has files on several nodes") for node in lab.nodes)
 
         # No node has been told where the files of ben are, and no user has any in the server u.

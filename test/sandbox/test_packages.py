@@ -180,6 +180,17 @@ def test_failed_and_interrupted_installations(registry):
             "the failure is shown",
         )
         assert "failed" in report(node) and "404" in report(node)
+
+        def set_mode_of_homes(mode):
+            for entry in pathlib.Path(lab.directory).glob("homes/[!.]*"):
+                entry.chmod(mode)
+
+        def is_refused():
+            set_mode_of_homes(0o1700)  # over the quota
+            return lab.log.grep("npm cannot start: its files exceed the disk quota")
+
+        wait_until(is_refused, 60, "the launcher's refusal is shown")
+        set_mode_of_homes(0o700)
         registry.available = True
         wait_until(lambda: lab.log.grep("MCP server a: 1 tool"), 90, "the retry succeeds")
         alice = team.User(node, "alice")
