@@ -9,7 +9,6 @@ import pytest
 from apply_cluster import REJECTED, Cluster, allow, history
 from diagnostics import alarms
 from gateway import ERLMCP, Gateway, python, rewrite
-from host import previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
 
@@ -124,34 +123,6 @@ def test_file_above_the_limit(lab, part):
     applied = node.admin("apply", "--dry-run", f"--{part}", path, code=REJECTED)
     assert f"{path}: the {part} take" in applied.output
     assert history(node) == before
-
-
-def test_upgrade_with_spaces_and_large_rules():
-    """validate names the rules whose effect will change, and both releases enforce large ones"""
-    with Cluster(2) as lab:
-        new, old = lab.nodes
-        current = new.release
-        new.release = old.release = previous_release()
-        lab.serve("notes")
-        create_keys(new, "ann", "bob")
-        new.admin("apply", "--rules", lab.save(allow("*", "!bob ", "!eve, !mal")))
-        assert may_call(new, "bob")
-        new.release = current
-        report = output_of(new, "erlmcp", "validate", "--online")
-        assert '"!bob "' in report
-        assert '"!eve, !mal"' in report
-        new.restart()
-        lab.wait_serving()
-        lab.wait_listed("notes")
-        assert not may_call(new, "bob")
-        assert may_call(new, "ann")
-        refused = new.admin("apply", "--rules", lab.save(SPACED), code=REJECTED)
-        assert "state version 4" in refused.output
-        rules = company(3000)
-        rules["groups"]["team0"] = ["bob"]
-        new.admin("apply", "--rules", lab.save(rules))
-        assert may_call(new, "bob")
-        assert may_call(old, "bob")
 
 
 def url_of(lab, node=0, path="/mcp"):

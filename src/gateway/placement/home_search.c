@@ -13,10 +13,12 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/members.h"
+#include "gateway/frontend/peer_round.h"
 #include "gateway/placement/home_choice.h"
 #include "gateway/placement/policy.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json.h"
+#include "lib/base/peer_table.h"
 #include "upstream/catalog.h"
 
 enum {
@@ -31,12 +33,10 @@ enum {
 	UPSTREAM_NAME_SIZE = 129,
 };
 
-/* A release without these messages never answers, and is waited for only once. */
-enum peer_kind { PEER_UNTRIED, PEER_ANSWERS, PEER_IS_SILENT };
-
+/* A member without HTTP counts as serving but never answers, and is waited for only once. */
 struct peer {
-	uint64_t process;
-	enum peer_kind kind;
+	struct peer_entry entry;
+	int64_t awaited_until_us; /* 0 until it is asked, and INT64_MAX once it has answered */
 };
 
 struct home_finder {
@@ -46,8 +46,8 @@ struct home_finder {
 	struct queue searches;
 	struct queue rounds;
 	uint64_t last_query_id;
-	struct peer peers[MEMBERS_MAX]; /* those that serve */
-	size_t n_peers;
+	struct peer_set serving;
+	struct peer_table peers; /* includes all that serve */
 	uint64_t arrivals; /* grows when a node may have more to say than in earlier searches */
 	struct member_names members;
 	struct replica_request members_query;
@@ -57,12 +57,8 @@ struct home_finder {
 
 /* A search in progress. */
 struct round {
-	struct queue link;
+	struct peer_round query;
 	struct home_search *search;
-	uint64_t id;
-	int64_t deadline_us;
-	uint64_t awaited[MEMBERS_MAX];
-	size_t n_awaited;
 	struct home_answer answers[MEMBERS_MAX + 1];
 	size_t n_answers;
 	bool is_incomplete; /* a node could not tell, as when its disk is slow */
@@ -97,30 +93,21 @@ static struct frontend *frontend_of(const struct home_finder *finder)
 
 /* --- Peers ----------------------------------------------------------------------------------- */
 
-static struct peer *find_peer(struct home_finder *finder, uint64_t process)
-{
-	for (size_t i = 0; i < finder->n_peers; i++) {
-		if (finder->peers[i].process == process)
-			return &finder->peers[i];
-	}
-	return NULL;
-}
-
 static void update_peers(struct home_finder *finder)
 {
-	uint64_t serving[MEMBERS_MAX];
-	struct peer peers[MEMBERS_MAX];
-	const size_t n = frontend_peer_list(frontend_of(finder), serving, MEMBERS_MAX);
+	struct frontend *f = frontend_of(finder);
+	const struct peer_set before = finder->serving;
 
-	for (size_t i = 0; i < n; i++) {
-		const struct peer *known = find_peer(finder, serving[i]);
+	finder->serving.n = frontend_peer_list(f, finder->serving.processes, MEMBERS_MAX);
+	for (size_t i = 0; i < finder->serving.n; i++) {
+		struct peer *peer = peer_table_touch(&finder->peers, finder->serving.processes[i],
+		                                     frontend_now_us(f), sizeof *peer);
 
-		peers[i] = known != NULL ? *known : (struct peer){serving[i], PEER_UNTRIED};
-		if (known == NULL)
+		if (peer_set_index(&before, peer->entry.process) == before.n) {
+			peer->awaited_until_us = 0;
 			finder->arrivals++;
+		}
 	}
-	memcpy(finder->peers, peers, n * sizeof *peers);
-	finder->n_peers = n;
 }
 
 static void on_members(struct replica_request *query, const struct ipc_reply *reply)
@@ -258,8 +245,8 @@ static void announce_claim(const struct home_search *search)
 	buf_u8(&message, HOME_CLAIM);
 	put_subject(&message, search);
 	put_claim(&message, original);
-	for (size_t i = 0; i < finder->n_peers; i++)
-		(void)send_message(finder, finder->peers[i].process, &message);
+	for (size_t i = 0; i < finder->serving.n; i++)
+		(void)send_message(finder, finder->serving.processes[i], &message);
 	accept_claim(finder, search->provider, search->principal, original);
 	if (search->choice.has_copies)
 		frontend_log(frontend_of(finder), LOG_NOTICE,
@@ -273,7 +260,7 @@ static void announce_claim(const struct home_search *search)
 static void drop_round(struct home_search *search)
 {
 	if (search->round != NULL)
-		queue_remove(&search->round->link);
+		queue_remove(&search->round->query.link);
 	free(search->round);
 	search->round = NULL;
 }
@@ -298,31 +285,10 @@ static void complete(struct home_search *search)
 	search->finder->ops->on_complete(search->arg);
 }
 
-/* Returns false if the round was not waiting for the process. */
-static bool stop_awaiting(struct round *round, uint64_t process)
-{
-	for (size_t i = 0; i < round->n_awaited; i++) {
-		if (round->awaited[i] == process) {
-			round->awaited[i] = round->awaited[--round->n_awaited];
-			return true;
-		}
-	}
-	return false;
-}
-
-static struct round *find_round(const struct home_finder *finder, uint64_t id)
-{
-	QUEUE_EACH (struct round, round, &finder->rounds, link) {
-		if (round->id == id)
-			return round;
-	}
-	return NULL;
-}
-
 static void on_answer(struct home_finder *finder, uint64_t from, struct cursor *c)
 {
 	struct home_answer answer = {.process = from};
-	struct peer *peer = find_peer(finder, from);
+	struct peer *peer = peer_table_find(&finder->peers, from);
 	struct round *round;
 	uint8_t can_start = 0;
 	bool is_known;
@@ -334,9 +300,9 @@ static void on_answer(struct home_finder *finder, uint64_t from, struct cursor *
 	           take_claim(c, &answer.known);
 	answer.can_start = can_start != 0;
 	if (peer != NULL)
-		peer->kind = PEER_ANSWERS;
-	round = find_round(finder, id);
-	if (round == NULL || !stop_awaiting(round, from)) {
+		peer->awaited_until_us = INT64_MAX;
+	round = peer_round_take_reply(&finder->rounds, id, from);
+	if (round == NULL) {
 		if (is_known && answer.own.rank != 0)
 			finder->arrivals++;
 		return;
@@ -345,7 +311,7 @@ static void on_answer(struct home_finder *finder, uint64_t from, struct cursor *
 		round->answers[round->n_answers++] = answer;
 	else
 		round->is_incomplete = true;
-	if (round->n_awaited == 0)
+	if (round->query.awaited.n == 0)
 		complete(round->search);
 }
 
@@ -367,15 +333,21 @@ static void send_queries(struct home_search *search)
 {
 	const struct home_finder *finder = search->finder;
 	AUTO_BUF query = buf_with_limit(SIZE_MAX);
-	struct round *round = search->round;
+	struct peer_round *round = &search->round->query;
 
 	buf_u8(&query, HOME_QUERY);
 	buf_u64(&query, round->id);
 	put_subject(&query, search);
-	for (const struct peer *peer = finder->peers; peer < finder->peers + finder->n_peers;
-	     peer++) {
-		if (send_message(finder, peer->process, &query) && peer->kind != PEER_IS_SILENT)
-			round->awaited[round->n_awaited++] = peer->process;
+	for (size_t i = 0; i < finder->serving.n; i++) {
+		const uint64_t process = finder->serving.processes[i];
+		struct peer *peer = peer_table_find(&finder->peers, process);
+
+		if (!send_message(finder, process, &query))
+			continue;
+		if (peer->awaited_until_us == 0)
+			peer->awaited_until_us = round->deadline_us;
+		if (frontend_now_us(frontend_of(finder)) < peer->awaited_until_us)
+			round->awaited.processes[round->awaited.n++] = process;
 	}
 }
 
@@ -391,33 +363,18 @@ bool home_search_start(struct home_search *search)
 	search->advertisements = placement_policy_count_advertisements(finder->policy);
 	search->choice.process = 0;
 	round->search = search;
-	round->id = ++finder->last_query_id;
-	round->deadline_us = frontend_now_us(frontend_of(finder)) + ANSWER_TIMEOUT_US;
-	queue_push(&finder->rounds, &round->link);
+	round->query.id = ++finder->last_query_id;
+	round->query.deadline_us = frontend_now_us(frontend_of(finder)) + ANSWER_TIMEOUT_US;
+	queue_push(&finder->rounds, &round->query.link);
 	send_queries(search);
 	if (answer_locally(finder, search->provider, search->principal, &round->answers[0]))
 		search->own_rank = round->answers[round->n_answers++].own.rank;
 	else
 		round->is_incomplete = true;
-	if (round->n_awaited > 0)
+	if (round->query.awaited.n > 0)
 		return true;
 	conclude(search);
 	return false;
-}
-
-/* Stop waiting for the nodes that have gone or are overdue. Returns whether none is left. */
-static bool give_up_on_peers(struct home_finder *finder, struct round *round, int64_t now_us)
-{
-	for (size_t i = round->n_awaited; i > 0; i--) {
-		struct peer *peer = find_peer(finder, round->awaited[i - 1]);
-
-		if (peer != NULL && now_us < round->deadline_us)
-			continue;
-		if (peer != NULL && peer->kind == PEER_UNTRIED)
-			peer->kind = PEER_IS_SILENT;
-		(void)stop_awaiting(round, round->awaited[i - 1]);
-	}
-	return round->n_awaited == 0;
 }
 
 /* --- Searches -------------------------------------------------------------------------------- */
@@ -536,6 +493,7 @@ struct home_finder *home_finder_new(struct gateway *gw, struct placement_policy 
 
 void home_finder_free(struct home_finder *finder)
 {
+	peer_table_close(&finder->peers);
 	json_decref(finder->inheritors);
 	free(finder);
 }
@@ -570,8 +528,8 @@ void home_finder_tick(struct home_finder *finder)
 		finder->members_due_us = now_us + PAUSE_US;
 		frontend_query_node(f, &finder->members_query, TO_NODE_MEMBERS, NULL, 0);
 	}
-	QUEUE_EACH (struct round, round, &finder->rounds, link) {
-		if (give_up_on_peers(finder, round, now_us))
+	QUEUE_EACH (struct round, round, &finder->rounds, query.link) {
+		if (peer_round_is_over(&round->query, &finder->serving, now_us))
 			complete(round->search);
 	}
 	if (frontend_is_serving(f))

@@ -8,6 +8,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "lib/base/alloc.h"
+#include "lib/base/peer_table.h"
 #include "upstream/catalog.h"
 #include "upstream/upstream.h"
 
@@ -16,9 +17,7 @@
  * starts with an entry without a name, for the built-in providers. */
 enum { HEADER_BYTES = 2, LIST_BYTES_MAX = 1 << 20 };
 
-enum { PEERS_MAX = 2 * MEMBERS_MAX }; /* leaves room for processes that have exited */
-
-/* Which work a node wants. Older nodes take every value but ACCEPTS_ALL for ACCEPTS_NONE. */
+/* Which work a node wants. A value that a node does not know counts as ACCEPTS_NONE. */
 enum acceptance { ACCEPTS_NONE, ACCEPTS_ALL, ACCEPTS_READS };
 
 /* How suitable a node is for a new instance, from best to worst. */
@@ -34,11 +33,10 @@ enum rank {
 
 /* What this node has exchanged with one other process. */
 struct peer {
-	uint64_t process;      /* 0 if the entry is unused */
-	uint64_t sent_version; /* of the last advertisement sent to it, or 0 */
-	bool advertised;       /* accepting and list are valid */
+	struct peer_entry entry; /* touched on every tick while the process serves */
+	uint64_t sent_version;   /* of the last advertisement sent to it, or 0 */
 	enum acceptance accepting;
-	struct buf list;
+	struct buf list; /* empty until it has advertised */
 };
 
 struct placement_policy {
@@ -48,8 +46,7 @@ struct placement_policy {
 	struct buf next_list;    /* being collected for the next tick */
 	uint64_t version;        /* incremented when accepting or list changes */
 	uint64_t advertisements; /* received */
-	struct peer peers[PEERS_MAX];
-	size_t next_victim; /* index of the next entry to consider for reuse */
+	struct peer_table peers;
 };
 
 struct placement_policy *placement_policy_new(struct frontend *f)
@@ -67,8 +64,7 @@ void placement_policy_free(struct placement_policy *policy)
 {
 	if (policy == NULL)
 		return;
-	for (size_t i = 0; i < PEERS_MAX; i++)
-		buf_close(&policy->peers[i].list);
+	peer_table_close(&policy->peers);
 	buf_close(&policy->list);
 	buf_close(&policy->next_list);
 	free(policy);
@@ -76,40 +72,17 @@ void placement_policy_free(struct placement_policy *policy)
 
 /* --- Advertisements -------------------------------------------------------------------------- */
 
-/* Return the index of a process's entry, or PEERS_MAX if it has none. */
-static size_t peer_index(const struct placement_policy *policy, uint64_t process)
+static void release_peer(void *entry)
 {
-	size_t i = 0;
-
-	while (i < PEERS_MAX && policy->peers[i].process != process)
-		i++;
-	return i;
+	buf_close(&((struct peer *)entry)->list);
 }
 
-static bool is_serving(const struct placement_policy *policy, uint64_t process)
-{
-	uint64_t serving[MEMBERS_MAX];
-	size_t n = frontend_peer_list(policy->frontend, serving, MEMBERS_MAX);
-
-	while (n > 0 && serving[n - 1] != process)
-		n--;
-	return n > 0;
-}
-
-/* A new entry replaces the oldest one of a process that is not serving. */
 static struct peer *get_or_create_peer(struct placement_policy *policy, uint64_t process)
 {
-	const size_t index = peer_index(policy, process);
-	struct peer *peer;
+	struct peer *peer = peer_table_touch(&policy->peers, process,
+	                                     frontend_now_us(policy->frontend), sizeof *peer);
 
-	if (index < PEERS_MAX)
-		return &policy->peers[index];
-	do
-		peer = &policy->peers[policy->next_victim++ % PEERS_MAX];
-	while (is_serving(policy, peer->process));
-	buf_close(&peer->list);
-	*peer = (struct peer){.process = process};
-	buf_init(&peer->list, LIST_BYTES_MAX);
+	peer->entry.release = release_peer;
 	return peer;
 }
 
@@ -117,7 +90,7 @@ static void send_advertisement(const struct placement_policy *policy, struct pee
 {
 	const uint8_t header[] = {PLACEMENT_ADVERTISEMENT, (uint8_t)policy->accepting, 0, 0, 0};
 
-	if (frontend_peer_send(policy->frontend, peer->process,
+	if (frontend_peer_send(policy->frontend, peer->entry.process,
 	                       (struct bytes_view){header, sizeof header},
 	                       buf_view(&policy->list)) == ST_OK)
 		peer->sent_version = policy->version;
@@ -220,9 +193,9 @@ void placement_policy_receive(struct placement_policy *policy, uint64_t from,
 	policy->advertisements++;
 	peer = get_or_create_peer(policy, from);
 	peer->accepting = message.at[1] <= ACCEPTS_READS ? message.at[1] : ACCEPTS_NONE;
-	buf_reset(&peer->list);
+	buf_close(&peer->list);
+	buf_init(&peer->list, LIST_BYTES_MAX);
 	buf_bytes(&peer->list, message.at + HEADER_BYTES, message.len - HEADER_BYTES);
-	peer->advertised = buf_status(&peer->list) == ST_OK;
 }
 
 void placement_policy_on_reset(struct placement_policy *policy, uint64_t process)
@@ -264,11 +237,10 @@ static enum rank rank_of_peer(const struct placement_policy *policy, uint64_t pr
                               const struct provider *provider)
 {
 	const char *name = name_of(provider);
-	const size_t index = peer_index(policy, process);
-	const struct peer *peer = &policy->peers[index];
+	const struct peer *peer = peer_table_find(&policy->peers, process);
 	const uint8_t *capacity;
 
-	if (index == PEERS_MAX || !peer->advertised)
+	if (peer == NULL || peer->list.len == 0)
 		return RANK_FAILING;
 	capacity = find_capacity(&peer->list, name);
 	if (capacity != NULL)
@@ -342,12 +314,11 @@ bool placement_policy_should_move(const struct placement_policy *policy,
 bool placement_policy_peer_never_started(const struct placement_policy *policy,
                                          const struct provider *provider)
 {
-	for (const struct peer *peer = policy->peers; peer < policy->peers + PEERS_MAX; peer++) {
-		const uint8_t *capacity = peer->advertised && is_serving(policy, peer->process)
-		                              ? find_capacity(&peer->list, name_of(provider))
-		                              : NULL;
+	for (const struct peer *peer = policy->peers.first; peer != NULL; peer = peer->entry.next) {
+		const uint8_t *capacity = find_capacity(&peer->list, name_of(provider));
 
-		if (capacity != NULL && *capacity == UPSTREAM_NEVER_STARTED)
+		if (capacity != NULL && *capacity == UPSTREAM_NEVER_STARTED &&
+		    frontend_process_is_available(policy->frontend, peer->entry.process))
 			return true;
 	}
 	return false;

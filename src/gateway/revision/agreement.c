@@ -13,18 +13,18 @@ const char *agreement_part_name(enum revision_part part)
 	return part == REVISION_SERVERS ? "servers" : "rules";
 }
 
+static bool has_expired(const struct agreement_peer *peer, int64_t now_us)
+{
+	return now_us - peer->entry.touched_us >= PEER_LIFETIME_US;
+}
+
 struct agreement_peer *agreement_touch(struct agreement *a, uint64_t process, int64_t now_us)
 {
-	struct agreement_peer *peer = a->peers;
+	struct agreement_peer *peer = peer_table_find(&a->peers, process);
 
-	for (size_t i = 1; i < MEMBERS_MAX && peer->process != process; i++) {
-		if (a->peers[i].process == process || a->peers[i].expires_us < peer->expires_us)
-			peer = &a->peers[i];
-	}
-	if (peer->process != process || peer->expires_us < now_us)
-		*peer = (struct agreement_peer){.process = process};
-	peer->expires_us = now_us + PEER_LIFETIME_US;
-	return peer;
+	if (peer != NULL && has_expired(peer, now_us))
+		*peer = (struct agreement_peer){.entry = peer->entry};
+	return peer_table_touch(&a->peers, process, now_us, sizeof *peer);
 }
 
 void agreement_compare(struct agreement_peer *peer, enum revision_part part, bool differs,
@@ -37,10 +37,20 @@ void agreement_compare(struct agreement_peer *peer, enum revision_part part, boo
 
 bool agreement_is_overdue(const struct agreement *a, enum revision_part part, int64_t now_us)
 {
-	for (const struct agreement_peer *p = a->peers; p < a->peers + MEMBERS_MAX; p++) {
+	for (const struct agreement_peer *p = a->peers.first; p != NULL; p = p->entry.next) {
 		if (p->differs_since_us[part] != 0 &&
 		    now_us - p->compared_us[part] <= PEER_LIFETIME_US &&
 		    p->compared_us[part] - p->differs_since_us[part] >= grace_us[part])
+			return true;
+	}
+	return false;
+}
+
+bool agreement_rules_differ(const struct agreement *a, int64_t now_us)
+{
+	for (const struct agreement_peer *p = a->peers.first; p != NULL; p = p->entry.next) {
+		if (p->has_rules && p->differs_since_us[REVISION_RULES] != 0 &&
+		    !has_expired(p, now_us))
 			return true;
 	}
 	return false;
@@ -52,10 +62,10 @@ static const struct files_report *find_report(const struct agreement *a, const c
 {
 	const struct agreement_peer *found = NULL;
 
-	for (const struct agreement_peer *p = a->peers; p < a->peers + MEMBERS_MAX; p++) {
-		const int64_t latest_us = found == NULL ? now_us : found->expires_us;
-
-		if (p->expires_us > latest_us && strcmp(p->report.node, node) == 0)
+	for (const struct agreement_peer *p = a->peers.first; p != NULL; p = p->entry.next) {
+		if (has_expired(p, now_us) || strcmp(p->report.node, node) != 0)
+			continue;
+		if (found == NULL || p->entry.touched_us > found->entry.touched_us)
 			found = p;
 	}
 	return found == NULL ? NULL : &found->report;

@@ -7,6 +7,7 @@
 #include "gateway/frontend/members.h"
 #include "gateway/revision/store.h"
 #include "lib/base/buf.h"
+#include "lib/base/peer_table.h"
 #include "replication/cluster/cluster.h"
 
 /* Whether a file can become part of the first revision. The values are sent to peers. */
@@ -27,17 +28,16 @@ struct files_report {
 
 /* What another node process has sent. Times are monotonic. */
 struct agreement_peer {
-	uint64_t process;
-	int64_t expires_us;
+	struct peer_entry entry;
 	int64_t differs_since_us[REVISION_PARTS]; /* 0 while it serves the same as this node */
 	int64_t compared_us[REVISION_PARTS];
 	bool has_rules;
 	struct files_report report;
 };
 
-/* The state of the comparison, initially zero. */
+/* The state of the comparison, initially zero. Release it with peer_table_close(). */
 struct agreement {
-	struct agreement_peer peers[MEMBERS_MAX];
+	struct peer_table peers; /* struct agreement_peer */
 };
 
 /* Return the entry of a process that has just sent a message. It expires after a few seconds. */
@@ -47,6 +47,8 @@ void agreement_compare(struct agreement_peer *peer, enum revision_part part, boo
                        int64_t now_us);
 /* Return whether a running peer has differed in a part for longer than a rollout takes. */
 bool agreement_is_overdue(const struct agreement *a, enum revision_part part, int64_t now_us);
+/* Return whether a running peer has rules, and they differ from this node's. */
+bool agreement_rules_differ(const struct agreement *a, int64_t now_us);
 
 /* Return whether a member that is not new has the same files as this node, which own describes.
  */

@@ -28,8 +28,7 @@
  * as it does while it lags behind the base, is left out.
  *
  * A failed check does not end CHECK at once, so that one attempt names every obstacle. A "state"
- * has all of a member's "obstacles" so far, and the first one as its "cause", which is all that
- * release 0.10.0 sends and reads. */
+ * has all of a member's "obstacles" so far. Release 0.11.0 ignores one that lacks a "cause". */
 #include "gateway/revision/change.h"
 
 #include <inttypes.h>
@@ -41,7 +40,6 @@
 #include "gateway/access/access.h"
 #include "gateway/access/joined_names.h"
 #include "gateway/access/rules.h"
-#include "gateway/access/trimmed_rules.h"
 #include "gateway/audit/audit.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/sealing.h"
@@ -56,6 +54,7 @@
 #include "gateway/revision/review.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
+#include "lib/base/peer_table.h"
 #include "lib/base/printable.h"
 #include "upstream/check.h"
 #include "upstream/config/secret_mask.h"
@@ -69,7 +68,6 @@ enum {
 	RESEND_US = 1000000,
 	COLLECTION_US = 15000000, /* after the first obstacle, for the trials that still run */
 	COMMITS_MAX = 8,          /* attempts of one change */
-	PARTICIPANTS_MAX = 2 * MEMBERS_MAX, /* a member that restarts is a new one */
 	CAUSE_MAX = UPSTREAM_REASON_MAX + ACCESS_ERROR_MAX,
 	REPORT_MAX = 16 << 20,
 };
@@ -95,9 +93,8 @@ struct check {
 
 /* What a coordinator knows about the check of another member. */
 struct participant {
-	uint64_t process;
+	struct peer_entry entry; /* touched by its first poll, and by each "state" */
 	enum check_state state;
-	int64_t heard_us;
 	int64_t resend_us;
 	char progress[REVISION_PROGRESS_MAX]; /* see describe_progress() */
 };
@@ -138,7 +135,7 @@ struct change {
 	json_t *replaced[REVISION_PARTS]; /* the parts of base; NULL if unreadable */
 	json_t *proposed[REVISION_PARTS]; /* NULL if a part stays */
 	struct check local;
-	struct participant participants[PARTICIPANTS_MAX];
+	struct peer_table participants;
 	char progress[REVISION_PROGRESS_MAX]; /* the last text for on_progress */
 	json_t *checked;
 	struct obstacles obstacles;
@@ -336,7 +333,6 @@ static void end_check(struct check *check)
 static void send_state(struct gateway *gw, uint64_t to, json_int_t id, const struct check *check)
 {
 	json_t *obstacles = list_obstacles(check);
-	const char *cause = json_string_value(json_array_get(obstacles, 0));
 	const enum check_state state = check == NULL ? CHECK_MISSING : check->state;
 	json_t *grants = check == NULL ? NULL : upstream_trial_unusable_grants(check->trial);
 	char progress[REVISION_PROGRESS_MAX];
@@ -344,9 +340,9 @@ static void send_state(struct gateway *gw, uint64_t to, json_int_t id, const str
 	describe_progress(gw, check, progress);
 	send_message(gw, to,
 	             json_pack("{s:s, s:I, s:s, s:i, s:s, s:o, s:o, s:O*}", "type", "state", "id",
-	                       id, "node", node_name(gw), "state", (int)state, "cause",
-	                       cause == NULL ? "" : cause, "obstacles", obstacles, "progress",
-	                       json_text(progress), "missing_paths", grants));
+	                       id, "node", node_name(gw), "state", (int)state, "cause", "",
+	                       "obstacles", obstacles, "progress", json_text(progress),
+	                       "missing_paths", grants));
 }
 
 static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json_t *message)
@@ -431,9 +427,10 @@ static void finish(struct change *change)
 
 	queue_remove(&change->link);
 	upstream_trial_close(change->local.trial);
-	for (size_t i = 0; i < PARTICIPANTS_MAX && change->participants[i].process != 0; i++)
-		send_message(change->gw, change->participants[i].process,
+	for (const struct participant *p = change->participants.first; p != NULL; p = p->entry.next)
+		send_message(change->gw, p->entry.process,
 		             json_pack("{s:s, s:I}", "type", "end", "id", change->local.id));
+	peer_table_close(&change->participants);
 	audit_change(change, &result);
 	change->done(change->arg, &result);
 	for (size_t part = 0; part < REVISION_PARTS; part++) {
@@ -953,21 +950,6 @@ static void start_review(struct change *change)
 	                     sizeof(struct review *));
 }
 
-/* Return the entry of a process, which is added if necessary, or NULL if there is no room. */
-static struct participant *get_participant(struct change *change, uint64_t process)
-{
-	for (size_t i = 0; i < PARTICIPANTS_MAX; i++) {
-		struct participant *p = &change->participants[i];
-
-		if (p->process == 0)
-			*p = (struct participant){
-			    .process = process, .heard_us = frontend_now_us(change->gw->frontend)};
-		if (p->process == process)
-			return p;
-	}
-	return NULL;
-}
-
 /* Returns whether all other members that can be reached now have finished their checks. */
 static bool poll_members(struct change *change)
 {
@@ -976,11 +958,12 @@ static bool poll_members(struct change *change)
 	bool have_finished = true;
 
 	for (size_t n = frontend_peer_list(change->gw->frontend, peers, MEMBERS_MAX); n > 0; n--) {
-		struct participant *p = get_participant(change, peers[n - 1]);
+		struct participant *p = peer_table_find(&change->participants, peers[n - 1]);
 		json_t *poll;
 
 		if (p == NULL)
-			continue;
+			p = peer_table_touch(&change->participants, peers[n - 1], now_us,
+			                     sizeof *p);
 		poll = json_pack("{s:s, s:I, s:I, s:b}", "type", "poll", "id", change->local.id,
 		                 "base", (json_int_t)change->base, "rules_omitted",
 		                 change->request.parts[REVISION_RULES] == NULL);
@@ -992,9 +975,9 @@ static bool poll_members(struct change *change)
 				(void)json_object_set(poll, part_names[part],
 				                      change->proposed[part]);
 		}
-		send_message(change->gw, p->process, poll);
+		send_message(change->gw, p->entry.process, poll);
 		if (p->state != CHECK_PASSED && p->state != CHECK_FAILED &&
-		    now_us - p->heard_us <= SILENCE_US)
+		    now_us - p->entry.touched_us <= SILENCE_US)
 			have_finished = false;
 	}
 	return have_finished;
@@ -1006,9 +989,10 @@ static void report_progress(struct change *change)
 	char text[REVISION_PROGRESS_MAX];
 
 	describe_progress(change->gw, &change->local, text);
-	for (size_t i = 0; i < PARTICIPANTS_MAX && text[0] == '\0'; i++) {
-		if (now_us - change->participants[i].heard_us <= SILENCE_US)
-			memcpy(text, change->participants[i].progress, sizeof text);
+	for (const struct participant *p = change->participants.first; p != NULL && text[0] == '\0';
+	     p = p->entry.next) {
+		if (now_us - p->entry.touched_us <= SILENCE_US)
+			memcpy(text, p->progress, sizeof text);
 	}
 	if (change->request.on_progress == NULL || strcmp(text, change->progress) == 0)
 		return;
@@ -1042,21 +1026,6 @@ static bool check_sizes(struct change *change)
 			return fail(change, CHANGE_REJECTED, "%s; %s", error.message, error.fix);
 	}
 	return true;
-}
-
-/* Before state version 4, a member may take the spaces for a part of the name. */
-static bool check_spaces(struct change *change)
-{
-	json_auto_t *names = json_array();
-
-	if (change->request.kind != CHANGE_KIND_APPLY ||
-	    frontend_state_version(change->gw->frontend) >= STATE_VERSION_0_11)
-		return true;
-	json_decref(trimmed_rules(change->proposed[REVISION_RULES], names));
-	return json_array_size(names) == 0 || fail(change, CHANGE_REJECTED,
-	                                           "rules: the spaces in \"%.128s\" are ignored "
-	                                           "only from state version 4 on; remove them",
-	                                           json_string_value(json_array_get(names, 0)));
 }
 
 /* A rollback restores rules that were in force. */
@@ -1116,8 +1085,7 @@ static void advance_checks(struct change *change)
 	bool has_finished;
 
 	if (change->local.state == CHECK_MISSING &&
-	    (!check_sizes(change) || !check_commas(change) || !check_spaces(change) ||
-	     !check_exposure(change)))
+	    (!check_sizes(change) || !check_commas(change) || !check_exposure(change)))
 		return;
 	advance_local_check(change);
 	has_finished =
@@ -1190,21 +1158,20 @@ static void advance(struct change *change)
 
 static void on_state(struct change *change, uint64_t from, json_t *message)
 {
-	struct participant *p = get_participant(change, from);
-	const char *node;
 	json_auto_t *texts = json_incref(json_object_get(message, "obstacles"));
-	const char *cause;
+	struct participant *p;
+	const char *node;
 	int state;
 
-	if (p == NULL || json_unpack(message, "{s:s, s:i, s:s}", "node", &node, "state", &state,
-	                             "cause", &cause) != 0)
+	if (json_unpack(message, "{s:s, s:i}", "node", &node, "state", &state) != 0)
 		return;
-	p->heard_us = frontend_now_us(change->gw->frontend);
+	p = peer_table_touch(&change->participants, from, frontend_now_us(change->gw->frontend),
+	                     sizeof *p);
 	p->state = (enum check_state)state;
 	(void)snprintf(p->progress, sizeof p->progress, "%s", json_get_str(message, "progress"));
 	if (state == CHECK_FAILED && json_string_value(json_array_get(texts, 0)) == NULL) {
 		json_decref(texts);
-		texts = json_pack("[s]", cause);
+		texts = json_pack("[s]", "its check failed");
 	}
 	record_obstacles(change, node, texts, json_object_get(message, "missing_paths"));
 	if (state == CHECK_PASSED)

@@ -7,10 +7,17 @@
 #include "gateway/core/state.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
-#include "replication/store/store.h"
+#include "replication/cluster/limits.h"
 #include "upstream/reload.h"
 
 enum { GRACE_US = 60000000, PEER_LIFETIME_US = 10000000, DIGEST_BYTES = 8 };
+
+/* What another node process has reported. */
+struct drift_peer {
+	struct peer_entry entry;
+	char node[NODE_NAME_MAX];
+	json_t *since_us; /* by upstream, since when its digest has differed; owned */
+};
 
 /* The key keeps the digest from being used to test guesses. Returns NULL on failure. */
 static json_t *digest_contents(const struct gateway *gw, json_t *contents)
@@ -34,8 +41,7 @@ void drift_write_report(struct credential_drift *drift, const struct gateway *gw
 	const char *upstream;
 	json_t *contents;
 
-	if (gw->config.upstreams == NULL || !gw->digest_key_known ||
-	    frontend_state_version(gw->frontend) < STATE_VERSION_0_11)
+	if (gw->config.upstreams == NULL || !gw->digest_key_known)
 		return;
 	files = upstream_set_credential_files(gw->config.upstreams);
 	json_decref(drift->digests);
@@ -47,32 +53,21 @@ void drift_write_report(struct credential_drift *drift, const struct gateway *gw
 		                          drift->digests));
 }
 
-/* A new process replaces the one that has been silent for longest. */
-static struct drift_peer *find_peer(struct credential_drift *drift, uint64_t process)
+static void release_peer(void *entry)
 {
-	struct drift_peer *oldest = drift->peers;
-
-	for (struct drift_peer *peer = drift->peers; peer < drift->peers + MEMBERS_MAX; peer++) {
-		if (peer->process == process)
-			return peer;
-		if (peer->heard_us < oldest->heard_us)
-			oldest = peer;
-	}
-	json_decref(oldest->since_us);
-	*oldest = (struct drift_peer){.process = process};
-	return oldest;
+	json_decref(((struct drift_peer *)entry)->since_us);
 }
 
 void drift_on_report(struct credential_drift *drift, uint64_t process, struct bytes_view body,
                      int64_t now_us)
 {
-	struct drift_peer *peer = find_peer(drift, process);
+	struct drift_peer *peer = peer_table_touch(&drift->peers, process, now_us, sizeof *peer);
 	json_auto_t *report = json_parse(body);
 	json_auto_t *previous = peer->since_us;
 	const char *upstream;
 	json_t *own;
 
-	peer->heard_us = now_us;
+	peer->entry.release = release_peer;
 	peer->since_us = json_object();
 	(void)snprintf(peer->node, sizeof peer->node, "%s", json_get_str(report, "node"));
 	json_object_foreach (drift->digests, upstream, own) {
@@ -91,17 +86,16 @@ void drift_describe(const struct credential_drift *drift, int64_t now_us, struct
 {
 	const size_t start = status->len;
 
-	for (size_t i = 0; i < MEMBERS_MAX; i++) {
-		const struct drift_peer *peer = &drift->peers[i];
+	for (const struct drift_peer *p = drift->peers.first; p != NULL; p = p->entry.next) {
 		const char *upstream;
 		json_t *since_us;
 
-		if (now_us - peer->heard_us > PEER_LIFETIME_US)
+		if (now_us - p->entry.touched_us > PEER_LIFETIME_US)
 			continue;
-		json_object_foreach (peer->since_us, upstream, since_us) {
-			if (peer->heard_us - json_integer_value(since_us) > GRACE_US)
+		json_object_foreach (p->since_us, upstream, since_us) {
+			if (p->entry.touched_us - json_integer_value(since_us) > GRACE_US)
 				buf_printf(status, "%sa credential file of %.64s differs on %s",
-				           status->len > 0 ? "; " : "", upstream, peer->node);
+				           status->len > 0 ? "; " : "", upstream, p->node);
 		}
 	}
 	if (status->len > start)
@@ -111,6 +105,5 @@ void drift_describe(const struct credential_drift *drift, int64_t now_us, struct
 void drift_close(struct credential_drift *drift)
 {
 	json_decref(drift->digests);
-	for (size_t i = 0; i < MEMBERS_MAX; i++)
-		json_decref(drift->peers[i].since_us);
+	peer_table_close(&drift->peers);
 }

@@ -9,22 +9,14 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
-#include "replication/cluster/limits.h"
+#include "lib/base/peer_table.h"
 
 struct gateway;
-
-/* What another node process has reported. Times are monotonic. */
-struct drift_peer {
-	uint64_t process;
-	int64_t heard_us;
-	char node[NODE_NAME_MAX];
-	json_t *since_us; /* by upstream, since when its digest has differed; owned; may be NULL */
-};
 
 /* The state of the comparison, initially zero. Release it with drift_close(). */
 struct credential_drift {
 	json_t *digests; /* this node's, by upstream; owned; may be NULL */
-	struct drift_peer peers[MEMBERS_MAX];
+	struct peer_table peers;
 };
 
 /* Compute this node's digests, and append the body of a FILES_CREDENTIALS message to ret, unless

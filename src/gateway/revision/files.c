@@ -241,14 +241,8 @@ bool revision_files_is_only_member(const struct gateway *gw)
 
 bool revision_files_rules_differ(const struct gateway *gw)
 {
-	const struct agreement_peer *peers = gw->revision_files->agreement.peers;
-
-	for (size_t i = 0; i < MEMBERS_MAX; i++) {
-		if (peers[i].has_rules && peers[i].differs_since_us[REVISION_RULES] != 0 &&
-		    peers[i].expires_us > frontend_now_us(gw->frontend))
-			return true;
-	}
-	return false;
+	return agreement_rules_differ(&gw->revision_files->agreement,
+	                              frontend_now_us(gw->frontend));
 }
 
 /* A report has a u64 digest and a u8 state for each part, then the node's name. */
@@ -628,6 +622,7 @@ void revision_files_free(struct revision_files *files)
 {
 	if (files == NULL)
 		return;
+	peer_table_close(&files->agreement.peers);
 	drift_close(&files->drift);
 	file_edits_free(files->edits);
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {

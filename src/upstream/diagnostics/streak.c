@@ -5,12 +5,10 @@
 #include <sys/param.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/peer_table.h"
 #include "lib/base/principal.h"
 
-enum {
-	CALLS_KEPT = STREAK_FAILURES + 1, /* the extra one is for a second user */
-	RECORDS_MAX = 32,                 /* for the largest cluster, and its earlier processes */
-};
+enum { CALLS_KEPT = STREAK_FAILURES + 1 }; /* the extra one is for a second user */
 
 #define NEVER      INT64_MIN
 #define AGE_MAX_US ((uint64_t)1 << 60)
@@ -28,8 +26,7 @@ struct call_list {
 
 /* The latest calls of one node process. */
 struct record {
-	uint64_t process;
-	int64_t updated_us;
+	struct peer_entry entry;
 	struct call_list lists[STREAK_OUTCOMES];
 };
 
@@ -40,8 +37,8 @@ struct period {
 };
 
 struct streak {
-	struct record *records; /* the first is this node's */
-	size_t n_records;
+	struct record own; /* touched when a call ends */
+	struct peer_table peers;
 	enum streak_flag flag;
 	int64_t failed_us; /* this node's latest failure in the streak that raised the flag */
 	bool is_confirmed;
@@ -63,26 +60,29 @@ struct streak *streak_new(void)
 {
 	struct streak *streak = xcalloc(1, sizeof *streak);
 
-	streak->records = xcalloc(1, sizeof *streak->records);
-	streak->records[0].updated_us = NEVER;
-	streak->n_records = 1;
+	streak->own.entry.touched_us = NEVER;
 	return streak;
 }
 
 void streak_free(struct streak *streak)
 {
-	free(streak->records);
+	peer_table_close(&streak->peers);
 	free(streak);
 }
 
 /* --- Judging --------------------------------------------------------------------------------- */
 
+static const struct record *next_record(const struct streak *streak, const struct record *record)
+{
+	return record == &streak->own ? streak->peers.first : record->entry.next;
+}
+
 static struct ended_call find_last_success(const struct streak *streak)
 {
 	struct ended_call last = {.at_us = NEVER};
 
-	for (size_t i = 0; i < streak->n_records; i++) {
-		const struct call_list *list = &streak->records[i].lists[STREAK_SUCCESS];
+	for (const struct record *r = &streak->own; r != NULL; r = next_record(streak, r)) {
+		const struct call_list *list = &r->lists[STREAK_SUCCESS];
 
 		if (list->n > 0 && list->calls[0].at_us > last.at_us)
 			last = list->calls[0];
@@ -95,15 +95,15 @@ static struct tally count_after(const struct streak *streak, enum streak_outcome
 {
 	struct tally tally = no_calls;
 
-	for (size_t i = 0; i < streak->n_records; i++) {
-		const struct call_list *list = &streak->records[i].lists[outcome];
+	for (const struct record *r = &streak->own; r != NULL; r = next_record(streak, r)) {
+		const struct call_list *list = &r->lists[outcome];
 
 		for (size_t j = 0; j < list->n && list->calls[j].at_us > after_us; j++) {
 			if (tally.n++ == 0)
 				tally.user = list->calls[j].user;
 			if (list->calls[j].user == 0 || list->calls[j].user != tally.user)
 				tally.several_users = true;
-			if (i == 0 && j == 0)
+			if (r == &streak->own && j == 0)
 				tally.own_us = list->calls[j].at_us;
 			tally.period.first_us = MIN(tally.period.first_us, list->calls[j].at_us);
 			tally.period.last_us = MAX(tally.period.last_us, list->calls[j].at_us);
@@ -175,11 +175,11 @@ static bool must_keep_oldest(const struct call_list *list, uint32_t user)
 void streak_add(struct streak *streak, int64_t now_ms, enum streak_outcome outcome,
                 const char *principal)
 {
-	struct record *own = &streak->records[0];
+	struct record *own = &streak->own;
 	struct call_list *list = &own->lists[outcome];
 	const uint32_t user =
 	    principal_group(principal) == 0 ? 0 : MAX(principal_name_hash(principal), 1);
-	const bool follows_success = list->n > 0 && list->calls[0].at_us == own->updated_us;
+	const bool follows_success = list->n > 0 && list->calls[0].at_us == own->entry.touched_us;
 	size_t moved = MIN(list->n, CALLS_KEPT - 1);
 
 	/* A streak counts even if it ends before it is next judged. */
@@ -190,21 +190,21 @@ void streak_add(struct streak *streak, int64_t now_ms, enum streak_outcome outco
 	memmove(&list->calls[1], &list->calls[0], moved * sizeof list->calls[0]);
 	list->n = MIN(list->n + 1, CALLS_KEPT);
 	/* Calls within one millisecond keep their order. */
-	own->updated_us = MAX(now_ms * 1000, own->updated_us + 1);
-	list->calls[0] = (struct ended_call){own->updated_us, user};
+	own->entry.touched_us = MAX(now_ms * 1000, own->entry.touched_us + 1);
+	list->calls[0] = (struct ended_call){own->entry.touched_us, user};
 }
 
 bool streak_has_news(const struct streak *streak, int64_t now_ms, int64_t span_ms)
 {
-	return streak->records[0].updated_us > (now_ms - span_ms) * 1000;
+	return streak->own.entry.touched_us > (now_ms - span_ms) * 1000;
 }
 
 /* --- Other nodes ----------------------------------------------------------------------------- */
 
 void streak_encode(const struct streak *streak, int64_t now_ms, struct buf *b)
 {
-	const struct record *own = &streak->records[0];
-	const int64_t now_us = MAX(now_ms * 1000, own->updated_us);
+	const struct record *own = &streak->own;
+	const int64_t now_us = MAX(now_ms * 1000, own->entry.touched_us);
 
 	for (enum streak_outcome outcome = 0; outcome < STREAK_OUTCOMES; outcome++) {
 		const struct call_list *list = &own->lists[outcome];
@@ -235,33 +235,18 @@ static bool decode_list(struct cursor *c, int64_t now_us, struct call_list *ret)
 	return true;
 }
 
-/* Return the record of a process. If it has none, add one or reuse the oldest. */
-static struct record *place_record(struct streak *streak, uint64_t process)
-{
-	size_t oldest = 1;
-
-	for (size_t i = 1; i < streak->n_records; i++) {
-		if (streak->records[i].process == process)
-			return &streak->records[i];
-		if (streak->records[i].updated_us < streak->records[oldest].updated_us)
-			oldest = i;
-	}
-	if (streak->n_records == RECORDS_MAX)
-		return &streak->records[oldest];
-	streak->records =
-	    xreallocarray(streak->records, streak->n_records + 1, sizeof *streak->records);
-	return &streak->records[streak->n_records++];
-}
-
 bool streak_merge(struct streak *streak, int64_t now_ms, uint64_t process, struct cursor *c)
 {
-	struct record record = {.process = process, .updated_us = now_ms * 1000};
+	struct call_list lists[STREAK_OUTCOMES] = {0};
+	struct record *record;
 
 	for (enum streak_outcome outcome = 0; outcome < STREAK_OUTCOMES; outcome++) {
-		if (!decode_list(c, record.updated_us, &record.lists[outcome]))
+		if (!decode_list(c, now_ms * 1000, &lists[outcome]))
 			return false;
 	}
-	if (streak != NULL)
-		*place_record(streak, process) = record;
+	if (streak == NULL)
+		return true;
+	record = peer_table_touch(&streak->peers, process, now_ms * 1000, sizeof *record);
+	memcpy(record->lists, lists, sizeof lists);
 	return true;
 }

@@ -8,8 +8,8 @@
 #include "lib/base/json_text.h"
 #include "telemetry/audit/line_filter.h"
 
-/* A peer message has its type, the search's u64 ID, and JSON: {"user": NAME} in FAILURES_QUERY, and
- * an array of records in FAILURES_REPLY. If the query has "gaps": true, the array ends with an
+/* A peer message has its type, the search's u64 ID, and JSON. FAILURES_QUERY has {"user": NAME},
+ * and "gaps": true for release 0.11.0. FAILURES_REPLY has an array of records, which ends with an
  * object from record_gap_encode(). */
 enum {
 	MESSAGE_BYTES_MAX = 1 << 20,
@@ -39,12 +39,13 @@ static void keep_newest(json_t *records, json_t *record)
 }
 
 /* Return a new array with this node's reply. */
-static json_t *find_local(struct frontend *f, const char *user, bool with_gap)
+static json_t *find_local(struct frontend *f, const char *user)
 {
 	json_auto_t *filter =
 	    json_pack("{s:s, s:b, s:i}", "user", user, "unsuccessful", 1, "limit", FAILURES_MAX);
 	json_t *records = json_array();
 	AUTO_BUF lines = buf_with_limit(SIZE_MAX);
+	struct record_gap gap;
 
 	if (filter != NULL) /* NULL would match every user */
 		gateway_find_recent_calls(gateway_of(f), filter, &lines);
@@ -56,11 +57,8 @@ static json_t *find_local(struct frontend *f, const char *user, bool with_gap)
 		keep_newest(records, record);
 		at += len + 1;
 	}
-	if (with_gap) {
-		const struct record_gap gap = gateway_find_gap_in_memory(gateway_of(f), filter);
-
-		(void)json_array_append_new(records, record_gap_encode(&gap));
-	}
+	gap = gateway_find_gap_in_memory(gateway_of(f), filter);
+	(void)json_array_append_new(records, record_gap_encode(&gap));
 	return records;
 }
 
@@ -92,7 +90,7 @@ static void send_message(struct frontend *f, uint64_t process, uint8_t type, uin
 
 static void finish(struct failure_search *search)
 {
-	queue_remove(&search->link);
+	queue_remove(&search->round.link);
 	search->on_done(search);
 }
 
@@ -100,39 +98,27 @@ void failure_search_start(struct frontend *f, struct failure_search *search, con
 {
 	struct failure_searches *searches = frontend_service_arg(f, failure_search_service.name);
 	const size_t n_members = gateway_count_record_keepers(gateway_of(f));
-	json_auto_t *own = find_local(f, user, true);
+	json_auto_t *own = find_local(f, user);
+	struct peer_set *asked = &search->round.awaited;
 
-	search->id = frontend_random(f);
-	search->deadline_us = frontend_now_us(f) + SEARCH_TIMEOUT_US;
+	search->round.id = frontend_random(f);
+	search->round.deadline_us = frontend_now_us(f) + SEARCH_TIMEOUT_US;
 	search->records = json_array();
-	search->n_waiting = frontend_peer_list(f, search->waiting, MEMBERS_MAX);
-	search->n_silent = MAX(n_members, search->n_waiting + 1); /* only serving ones are asked */
+	asked->n = frontend_peer_list(f, asked->processes, MEMBERS_MAX);
+	search->n_silent = MAX(n_members, asked->n + 1); /* only serving ones are asked */
 	add_records(search, own);
-	queue_push(&searches->open, &search->link);
-	for (size_t i = 0; i < search->n_waiting; i++)
-		send_message(f, search->waiting[i], FAILURES_QUERY, search->id,
+	queue_push(&searches->open, &search->round.link);
+	for (size_t i = 0; i < asked->n; i++)
+		send_message(f, asked->processes[i], FAILURES_QUERY, search->round.id,
 		             json_pack("{s:s, s:b}", "user", user, "gaps", true));
-	if (search->n_waiting == 0)
+	if (asked->n == 0)
 		finish(search);
 }
 
 void failure_search_close(struct failure_search *search)
 {
-	queue_remove(&search->link);
+	queue_remove(&search->round.link);
 	json_decref(search->records);
-}
-
-static void add_reply(struct failure_search *search, uint64_t from, const json_t *records)
-{
-	for (size_t node = 0; node < search->n_waiting; node++) {
-		if (search->waiting[node] != from)
-			continue;
-		add_records(search, records);
-		search->waiting[node] = search->waiting[--search->n_waiting];
-		if (search->n_waiting == 0)
-			finish(search);
-		return;
-	}
 }
 
 static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
@@ -140,6 +126,7 @@ static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 	struct failure_searches *searches = arg;
 	const enum peer_message_type type = (enum peer_message_type)message.at[0];
 	struct cursor c = cursor_of(message.at + 1, message.len - 1);
+	struct failure_search *search;
 	const char *user;
 	json_auto_t *body = NULL;
 	uint64_t id;
@@ -150,24 +137,25 @@ static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 	user = json_opt_str(body, "user");
 	if (type == FAILURES_QUERY && user != NULL)
 		send_message(searches->frontend, from, FAILURES_REPLY, id,
-		             find_local(searches->frontend, user, json_get_bool(body, "gaps")));
-	QUEUE_EACH (struct failure_search, search, &searches->open, link) {
-		if (type == FAILURES_REPLY && search->id == id) {
-			add_reply(search, from, body);
-			break;
-		}
-	}
+		             find_local(searches->frontend, user));
+	search = type == FAILURES_REPLY ? peer_round_take_reply(&searches->open, id, from) : NULL;
+	if (search == NULL)
+		return;
+	add_records(search, body);
+	if (search->round.awaited.n == 0)
+		finish(search);
 }
 
 static void finish_overdue(void *arg)
 {
 	struct failure_searches *searches = arg;
-	struct failure_search *oldest;
+	struct frontend *f = searches->frontend;
+	struct peer_set serving;
 
-	while ((oldest = QUEUE_FIRST(struct failure_search, &searches->open, link)) != NULL) {
-		if (oldest->deadline_us > frontend_now_us(searches->frontend))
-			return;
-		finish(oldest);
+	serving.n = frontend_peer_list(f, serving.processes, MEMBERS_MAX);
+	QUEUE_EACH (struct failure_search, search, &searches->open, round.link) {
+		if (peer_round_is_over(&search->round, &serving, frontend_now_us(f)))
+			finish(search);
 	}
 }
 

@@ -4,24 +4,19 @@
 #define NODE_FEATURE_ACCOUNT_FAILURE_SEARCH_H
 
 #include "gateway/frontend/frontend.h"
+#include "gateway/frontend/peer_round.h"
 #include "lib/base/json.h"
-#include "replication/cluster/limits.h"
 
 enum { FAILURES_MAX = 10 }; /* records in a result */
 
 /* A search. Embed it, zero it and set on_done. */
 struct failure_search {
+	struct peer_round round; /* private */
 	/* Called once, unless the search is closed first; possibly by failure_search_start(). */
 	void (*on_done)(struct failure_search *search);
 	json_t *records;       /* owned; audit records without their arguments, newest first */
 	size_t n_silent;       /* members that have not replied; the result lacks their records */
 	int64_t gap_before_ms; /* Unix time before which the others may lack some, or 0 */
-
-	uint64_t waiting[MEMBERS_MAX]; /* this and the following fields are private */
-	size_t n_waiting;
-	uint64_t id;
-	int64_t deadline_us;
-	struct queue link;
 };
 
 /* The state of failure_search_service. Zero it. The fields are private. */

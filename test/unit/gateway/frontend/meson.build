@@ -1,4 +1,4 @@
-foreach name : ['frontend', 'queue_watch']
+foreach name : ['frontend', 'peer_round', 'queue_watch']
   exe = executable('test_' + name, 'test_' + name + '.c',
     files('../../replication/replica/core_fixture.c', '../../replication/store/steps.c'),
     dependencies: [frontend_dep, cmocka_dep], include_directories: [src_inc, test_inc])

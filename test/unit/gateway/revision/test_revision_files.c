@@ -25,6 +25,22 @@ TEST(only_lasting_differences_are_reported)
 	assert_true(compare(&a, true, 2LL * GRACE, 2LL * GRACE));
 	assert_false(agreement_is_overdue(&a, REVISION_RULES, 2LL * GRACE));
 	assert_false(agreement_is_overdue(&a, REVISION_SERVERS, 3LL * GRACE)); /* it is silent */
+	peer_table_close(&a.peers);
+}
+
+TEST(a_peer_that_returns_after_silence_starts_afresh)
+{
+	struct agreement a = {0};
+	struct agreement_peer *peer = agreement_touch(&a, PEER, SECOND);
+
+	peer->has_rules = true;
+	agreement_compare(peer, REVISION_RULES, true, SECOND);
+	(void)agreement_touch(&a, PEER, 2LL * SECOND);
+	assert_true(agreement_rules_differ(&a, 2LL * SECOND));
+	assert_false(agreement_rules_differ(&a, GRACE));
+	(void)agreement_touch(&a, PEER, GRACE);
+	assert_false(agreement_rules_differ(&a, GRACE));
+	peer_table_close(&a.peers);
 }
 
 static void assert_obstacle(const struct agreement *a, int64_t now_us, const char *expected)
@@ -59,4 +75,5 @@ TEST(adoption_needs_the_same_usable_files_on_every_member)
 	assert_obstacle(&a, 2, "servers file of b is missing or invalid");
 	report->states[REVISION_SERVERS] = FILE_HAS_LITERALS;
 	assert_obstacle(&a, 2, "servers file of b has literal values");
+	peer_table_close(&a.peers);
 }
