@@ -47,9 +47,9 @@ struct survey {
 };
 
 #define AUTO_SURVEY __attribute__((cleanup(survey_close))) struct survey
-#define SURVEY_EACH(member, survey)                            \
-	for (struct survey_member *member = (survey)->members; \
-	     member != (survey)->members + (survey)->n; member++)
+#define SURVEY_EACH(member, survey)                               \
+	for (struct survey_member * (member) = (survey)->members; \
+	     (member) != (survey)->members + (survey)->n; (member)++)
 
 /* Return a survey of the members that the local node lists. If it does not respond, which is
  * reported on stderr, they are the configured ones. Use this instead of remote_local_status(),

@@ -42,7 +42,8 @@ void text_table_close(struct text_table *table);
 
 /* Start a row, and add the n texts, of which there may be none, as text_table_add_cell() does. */
 void text_table_add_row_of(struct text_table *table, const char *const *texts, size_t n);
-/* Start a row with one or more cells. */
+/* Start a row with one or more cells.
+ * NOLINTNEXTLINE(readability-identifier-naming): it is used like a function */
 #define text_table_add_row(table, ...)                                   \
 	text_table_add_row_of(table, (const char *const[]){__VA_ARGS__}, \
 	                      ARRAY_LEN(((const char *const[]){__VA_ARGS__})))
