@@ -2,8 +2,6 @@
 
 #include <string.h>
 
-#include "lib/base/array.h"
-
 enum call_effect effect_of_rejected_attempt(enum call_attempt attempt)
 {
 	if (attempt == ATTEMPT_FIRST)
@@ -53,22 +51,4 @@ enum call_effect effect_parse(const char *name)
 			return effect;
 	}
 	return EFFECT_UNKNOWN;
-}
-
-enum call_effect effect_read_0_10(const char *body)
-{
-	static const struct {
-		const char *phrase;
-		enum call_effect effect;
-	} phrases[] = {
-	    {"Outcome unknown: ", EFFECT_UNKNOWN},   {"may have taken effect", EFFECT_UNPROVEN},
-	    {"The call completed", EFFECT_UNPROVEN}, {"The call ran", EFFECT_UNPROVEN},
-	    {". The call did not run", EFFECT_NONE},
-	};
-
-	for (size_t i = 0; body != NULL && i < ARRAY_LEN(phrases); i++) {
-		if (strstr(body, phrases[i].phrase) != NULL)
-			return phrases[i].effect;
-	}
-	return EFFECT_UNSTATED;
 }

@@ -44,8 +44,4 @@ const char *effect_name(enum call_effect effect);
  * a proxy's resends only if that adds X-Forwarded-For (doc/guides/load-balancers.md). */
 enum call_effect effect_parse(const char *name);
 
-/* Return the effect that the body of an HTTP error describes. This is only for nodes of 0.10.0,
- * which send no EFFECT_HEADER. body may be NULL. */
-enum call_effect effect_read_0_10(const char *body);
-
 #endif

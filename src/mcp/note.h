@@ -15,11 +15,9 @@
 /* The member of structuredContent that holds a note, as a string. */
 #define NOTE_MEMBER "erlmcpNote"
 
-/* A member that the gateway adds to the stored capabilities of a session, if it fits. In a rolling
- * upgrade, a node of 0.10.0 puts notes into structuredContent only for sessions that have it.
+/* A member that earlier releases have added to the stored capabilities of their sessions.
  * Upstreams do not receive it. */
-#define NOTE_CAPABILITY     "erlmcp/notes"
-#define NOTE_CAPABILITY_ALL "all"
+#define NOTE_CAPABILITY "erlmcp/notes"
 
 /* Whether an outputSchema allows NOTE_MEMBER, from best to worst. */
 enum note_room {

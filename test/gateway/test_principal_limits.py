@@ -18,6 +18,8 @@ def assert_limited(response, limit):
     error = sse.last_message(response)["error"]
     assert response.status == 429 and error["data"]["limit"] == limit, (response.status, error)
     assert int(response.getheader("Retry-After")) == -(-error["data"]["retryAfterMs"] // 1000) > 0
+    claim = "none" if "The call did not run" in error["message"] else "unstated"
+    assert response.getheader("Erlmcp-Effect") == claim, error
 
 
 def until_limited(send, limit):

@@ -75,7 +75,7 @@ void request_respond(struct mcp_request *request, struct http_response *http)
 void request_send_json(struct mcp_request *request, unsigned http_status,
                        const struct http_field *extra, struct bytes_view body)
 {
-	struct http_field fields[1 + ARRAY_LEN(request_default_headers)];
+	struct http_field fields[REQUEST_EXTRA_FIELDS_MAX + ARRAY_LEN(request_default_headers)];
 	struct http_response http = {.code = http_status,
 	                             .content_type = body.len > 0 ? "application/json" : NULL,
 	                             .headers = request_default_headers,
@@ -83,8 +83,11 @@ void request_send_json(struct mcp_request *request, unsigned http_status,
 	                             .len = body.len};
 
 	if (extra != NULL) {
-		fields[0] = *extra;
-		memcpy(fields + 1, request_default_headers, sizeof request_default_headers);
+		size_t n = 0;
+
+		for (; n < REQUEST_EXTRA_FIELDS_MAX && extra[n].name != NULL; n++)
+			fields[n] = extra[n];
+		memcpy(fields + n, request_default_headers, sizeof request_default_headers);
 		http.headers = fields;
 	}
 	request_respond(request, &http);

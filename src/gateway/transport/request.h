@@ -325,8 +325,10 @@ extern const struct http_field request_default_headers[];
  * rejection.h instead of these functions. */
 void request_respond(struct mcp_request *request, struct http_response *http);
 
+enum { REQUEST_EXTRA_FIELDS_MAX = 2 };
+
 /* Respond with the default headers and the JSON text in body, or without a body if it is empty.
- * extra is one more header, or NULL. */
+ * extra is NULL, or has up to REQUEST_EXTRA_FIELDS_MAX more headers and then one without a name. */
 void request_send_json(struct mcp_request *request, unsigned http_status,
                        const struct http_field *extra, struct bytes_view body);
 

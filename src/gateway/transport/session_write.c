@@ -21,7 +21,6 @@
 #include "gateway/transport/request.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
-#include "mcp/note.h"
 
 struct session_write {
 	struct state_write call;
@@ -61,7 +60,7 @@ static void on_abandoned(struct cleanup *cleanup)
 static void send_success(struct session_write *w)
 {
 	char session[SESSION_ID_STR_SIZE];
-	const struct http_field field = {"Mcp-Session-Id", session};
+	const struct http_field fields[] = {{"Mcp-Session-Id", session}, {NULL, NULL}};
 	struct buf text = buf_with_limit(SIZE_MAX);
 
 	if (w->id == NULL) {
@@ -75,7 +74,7 @@ static void send_success(struct session_write *w)
 		session_id_format(&visible, session);
 	}
 	rpc_put_result(&text, w->id, buf_view(&w->result));
-	request_send_buf(w->request, 200, w->is_create ? &field : NULL, &text);
+	request_send_buf(w->request, 200, w->is_create ? fields : NULL, &text);
 }
 
 static void on_abandoned_while_notifying(struct cleanup *cleanup)
@@ -177,21 +176,6 @@ static void put_client_info(struct buf *b, json_t *info)
 	rpc_put_value(b, minimal);
 }
 
-/* Serialize the capabilities in an initialize request for storage, with NOTE_CAPABILITY if it
- * fits. */
-static void put_capabilities(struct buf *b, const struct mcp_request *request)
-{
-	json_t *declared = json_object_get(request->message.params, "capabilities");
-	json_auto_t *marked = json_copy(declared);
-
-	(void)json_object_set_new(marked, NOTE_CAPABILITY, json_string(NOTE_CAPABILITY_ALL));
-	rpc_put_value(b, marked);
-	if (b->len > SESSION_CAPABILITIES_MAX) {
-		buf_reset(b);
-		rpc_put_value(b, declared);
-	}
-}
-
 static void create_session(struct session_write *w, const struct rpc_message *message,
                            enum mcp_version version, const char *principal)
 {
@@ -204,7 +188,7 @@ static void create_session(struct session_write *w, const struct rpc_message *me
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
 	json_decref(result);
-	put_capabilities(&capabilities, w->request);
+	rpc_put_value(&capabilities, json_object_get(w->request->message.params, "capabilities"));
 	put_client_info(&info, json_object_get(message->params, "clientInfo"));
 	state_create(frontend_state(w->gateway->frontend), &w->call,
 	             &(struct session_attrs){
@@ -330,7 +314,7 @@ static void initialize_legacy_session(struct mcp_request *request)
 	result = handshake_result(request, request->session.version);
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
-	put_capabilities(&capabilities, request);
+	rpc_put_value(&capabilities, json_object_get(request->message.params, "capabilities"));
 	state_put(frontend_state(request->gateway->frontend), &w->call, &key,
 	          buf_view(&capabilities));
 }

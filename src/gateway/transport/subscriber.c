@@ -18,6 +18,7 @@
 #include "gateway/transport/result.h"
 #include "gateway/transport/session_tasks.h"
 #include "gateway/transport/tasks.h"
+#include "lib/base/json_text.h"
 #include "upstream/catalog.h"
 #include "upstream/provider/context.h"
 #include "upstream/withdrawal.h"
@@ -217,7 +218,9 @@ static bool respond_limited(struct response *response, struct bytes_view text)
 	struct limit_rejection rejection;
 	json_auto_t *error = limit_error_parse(text, &rejection);
 	struct buf body = buf_with_limit(SIZE_MAX);
+	const char *effect = json_opt_str(json_object_get(error, "data"), "effect");
 	char seconds[16];
+	struct http_field fields[REQUEST_EXTRA_FIELDS_MAX + 1] = {{"Retry-After", seconds}};
 
 	if (error == NULL)
 		return false;
@@ -226,8 +229,9 @@ static bool respond_limited(struct response *response, struct bytes_view text)
 		return false;
 	(void)snprintf(seconds, sizeof seconds, "%" PRIu32, limit_rejection_delay_s(rejection));
 	rpc_put_error_object(&body, response->request->rpc_id, error);
-	request_send_buf(response_detach(response), 429,
-	                 &(struct http_field){"Retry-After", seconds}, &body);
+	if (effect != NULL) /* an owner of 0.11.0 states it only in the message */
+		fields[1] = (struct http_field){EFFECT_HEADER, effect_name(effect_parse(effect))};
+	request_send_buf(response_detach(response), 429, fields, &body);
 	return true;
 }
 

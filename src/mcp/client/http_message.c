@@ -12,6 +12,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/backoff.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "mcp/client/client.h"
 #include "mcp/client/http.h"
 #include "mcp/client/http_errors.h"
@@ -139,7 +140,13 @@ const char *http_message_attempt_mark(const struct http_message *m)
 
 enum call_effect http_message_stated_effect(struct http_message *m)
 {
-	return m->has_effect ? m->effect : effect_read_0_10(buf_text(&m->response_body));
+	if (m->has_effect)
+		return m->effect;
+	/* A node of 0.11.0 sends no header if it is the call's owner that has reached a limit. */
+	if (m->status_code == 429 &&
+	    text_find(buf_view(&m->response_body), "may have taken effect") != NULL)
+		return EFFECT_UNPROVEN;
+	return EFFECT_UNSTATED;
 }
 
 void http_message_quote_node(struct http_message *m, struct mcp_http_action *failure)

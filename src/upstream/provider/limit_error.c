@@ -79,15 +79,17 @@ json_t *limit_error_new(struct limit_rejection rejection, enum call_effect effec
 {
 	AUTO_BUF described = buf_with_limit(SIZE_MAX);
 	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
+	json_t *data = limit_error_data(rejection);
 	char advice[LIMIT_ADVICE_SIZE];
 	const char *message;
 
+	(void)json_object_set_new(data, "effect", json_string(effect_name(effect)));
 	if (cause == NULL)
 		cause = limits[rejection.limit].cause;
 	message =
 	    effect_describe(&described, effect, cause, limit_rejection_advice(rejection, advice));
 	return rpc_error_new(RPC_REJECTED, call_record_quote_id(&quoted, message, request_id),
-	                     limit_error_data(rejection));
+	                     data);
 }
 
 json_t *limit_error_parse(struct bytes_view response, struct limit_rejection *ret)

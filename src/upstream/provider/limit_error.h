@@ -47,7 +47,8 @@ const char *limit_rejection_advice(struct limit_rejection rejection, char ret[LI
 json_t *limit_error_data(struct limit_rejection rejection);
 
 /* Return the JSON-RPC error object for a rejection as a new reference. cause replaces the limit's
- * usual description unless it is NULL. The message quotes request_id, which may be NULL. */
+ * usual description unless it is NULL. The message quotes request_id, which may be NULL. The data
+ * also has "effect", an effect_name(), for the node that responds to the client. */
 json_t *limit_error_new(struct limit_rejection rejection, enum call_effect effect,
                         const char *cause, const char *request_id);
 

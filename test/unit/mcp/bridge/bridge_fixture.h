@@ -28,7 +28,7 @@
 
 /* A bridge under test, with its virtual clock and the actions it has produced. */
 struct fixture {
-	const char *effect; /* sent with each response; NULL for a node of 0.10.0 */
+	const char *effect; /* sent with each response; may be NULL */
 	struct bridge *b;
 	int64_t now_ms;
 	struct buf trace;      /* actions since the last drain_trace(), excluding probes */

@@ -1,5 +1,6 @@
 /* Tests for the bridge's handling of unresponsive nodes, rejected requests and client input. */
 #include "bridge_fixture.h"
+#include "lib/base/array.h"
 
 /* --- Node failures --------------------------------------------------------------------------- */
 
@@ -125,16 +126,17 @@ TEST(only_a_call_that_cannot_have_run_is_denied)
 		unsigned code;
 		const char *body;
 		const char *want; /* NULL for the body itself */
+		const char *effect;
 	} cases[] = {
-	    {false, 200, RPC_ERROR(NODE_TEXT("Unknown tool")), NULL},
-	    {true, 200, TOOL_ERROR(NODE_TEXT("Outcome unknown: why")), NULL},
-	    {true, 200, TOOL_ERROR("\"the upstream's\""), NULL},
-	    {true, 200, RPC_ERROR("\"the upstream's\""), NULL},
-	    {true, 401, "", "\"Outcome unknown: "},
-	    {true, 404, RPC_ERROR(NODE_TEXT("no session")), "\"Outcome unknown: no session"},
+	    {false, 200, RPC_ERROR(NODE_TEXT("Unknown tool")), NULL, NULL},
+	    {true, 200, TOOL_ERROR(NODE_TEXT("Outcome unknown: why")), NULL, NULL},
+	    {true, 200, TOOL_ERROR("\"the upstream's\""), NULL, NULL},
+	    {true, 200, RPC_ERROR("\"the upstream's\""), NULL, NULL},
+	    {true, 401, "", "\"Outcome unknown: ", NULL},
+	    {true, 404, RPC_ERROR(NODE_TEXT("no session")), "\"Outcome unknown: no session", NULL},
 	    /* A load balancer has resent these. */
-	    {false, 409, "Outcome unknown: why\n", "\"Outcome unknown: why\""},
-	    {false, 401, "An earlier attempt may have taken effect", "\"Outcome unknown: "},
+	    {false, 409, "Outcome unknown: why\n", "\"Outcome unknown: why\"", "unknown"},
+	    {false, 401, "denied", "\"Outcome unknown: ", "unproven"},
 	};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -148,6 +150,7 @@ TEST(only_a_call_that_cannot_have_run_is_denied)
 		reset_connection(&f, f.last_request, cases[i].sent);
 		assert_string_equal(drain_trace(&f), "POST b once\n");
 		assert_int_equal(has_header(&f, "Erlmcp-Attempt: again\n"), cases[i].sent);
+		f.effect = cases[i].effect;
 		respond(&f, f.last_request, cases[i].code, cases[i].body);
 		assert_non_null(strstr(drain_trace(&f), want));
 		advance_ms(&f, 1000);
@@ -161,12 +164,13 @@ TEST(rejection_in_an_outage_is_not_an_attempt)
 	static const char fenced[] = RPC_ERROR(NODE_TEXT("fenced. The call did not run"));
 	static const struct {
 		const char *body; /* of the first 503 */
+		const char *effect;
 		bool may_have_run;
 	} cases[] = {
-	    {fenced, false},
-	    {"", true},
-	    {RPC_ERROR(NODE_TEXT("Outcome unknown: fenced")), true},
-	    {RPC_ERROR(NODE_TEXT("not executed")), true}, /* from a node that ignores marks */
+	    {fenced, "none", false},
+	    {"", NULL, true},
+	    {RPC_ERROR(NODE_TEXT("Outcome unknown: fenced")), "unknown", true},
+	    {fenced, NULL, true}, /* a proxy has dropped the header */
 	};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -176,12 +180,46 @@ TEST(rejection_in_an_outage_is_not_an_attempt)
 		(void)open_session(&f);
 		client_send(&f, CALL("7", "t"));
 		(void)drain_trace(&f);
+		f.effect = cases[i].effect;
 		respond(&f, f.last_request, 503, cases[i].body);
 		assert_string_equal(drain_trace(&f), "POST b once\n");
 		assert_int_equal(has_header(&f, "Erlmcp-Attempt: again\n"), cases[i].may_have_run);
+		f.effect = "none";
 		respond(&f, f.last_request, 503, fenced);
 		bridge_on_input_eof(f.b, f.now_ms, false);
 		assert_non_null(strstr(drain_trace(&f), want));
+		teardown(&f);
+	}
+}
+
+TEST(limit_counts_as_an_attempt_only_if_the_node_says_so)
+{
+	static const char warning[] =
+	    RPC_ERROR(NODE_TEXT("busy. An earlier attempt of this call may have taken effect"));
+	static const struct {
+		const char *effect;
+		const char *body;
+		bool may_have_run;
+	} cases[] = {
+	    {"none", warning, false},
+	    {"unproven", RPC_ERROR(NODE_TEXT("busy")), true},
+	    /* From a node of 0.11.0, or from a proxy. */
+	    {NULL, warning, true},
+	    {NULL, RPC_ERROR(NODE_TEXT("busy. The call did not run")), false},
+	    {NULL, "", false},
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture f;
+
+		(void)open_session(&f);
+		client_send(&f, CALL("7", "t"));
+		(void)drain_trace(&f);
+		f.effect = cases[i].effect;
+		respond(&f, f.last_request, 429, cases[i].body);
+		advance_ms(&f, 1000);
+		assert_non_null(strstr(drain_trace(&f), " once\n"));
+		assert_int_equal(has_header(&f, "Erlmcp-Attempt: again\n"), cases[i].may_have_run);
 		teardown(&f);
 	}
 }
