@@ -97,14 +97,6 @@ static void read_cookie(struct config *c, const char *path, const struct stat *i
 			c->values.cookie[len] = '\0';
 			set_cookie_origin(c, path);
 		}
-		if (file.len < (size_t)info->st_size)
-			config_report(
-			    c, DIAGNOSTIC_WARNING,
-			    "%s starts with a byte order mark, which is not part of the cookie "
-			    "here, but is on nodes of older releases; before you upgrade, rotate "
-			    "to "
-			    "a cookie without one, or they will reject this node",
-			    path);
 		explicit_bzero(file.base, file.len);
 	}
 }

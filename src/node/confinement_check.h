@@ -1,12 +1,12 @@
-/* Asks the local node which of its rules do not confine a tool (gateway/access/rule_fit.h). Only a
- * running node knows its servers' tools, and it may be of the previous release. */
+/* Asks the local node whether one of its rules does not confine a tool (gateway/access/rule_fit.h).
+ * Only a running node knows its servers' tools. */
 #ifndef NODE_CONFINEMENT_CHECK_H
 #define NODE_CONFINEMENT_CHECK_H
 
 #include "lib/base/json.h"
 
-/* Add an error to the result of config_check() for each such rule and tool. rules is the document
- * that the node in data_dir serves, or NULL. Blocks. */
-void confinement_check(json_t *list, const char *data_dir, json_t *rules);
+/* Add an error to the result of config_check() if the node in data_dir has the alarm
+ * rule_ineffective, which names the first such rule and tool. Blocks. */
+void confinement_check(json_t *list, const char *data_dir);
 
 #endif

@@ -8,8 +8,6 @@
 #include "node/feature/problems.h"
 #include "node/sandbox_options.h"
 #include "upstream/check.h"
-#include "upstream/config/http.h"
-#include "upstream/config/layout.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/document.h"
 
@@ -92,43 +90,4 @@ void exposure_check_in_force(json_t *list, const struct node_config *config, jso
 		                         "`erlmcp-admin apply` refuses a new value");
 	else if (config->quorum_size == 1) /* otherwise, exposure_check_file() has warned */
 		(void)warn_about_secrets_in_file(&problems, servers);
-}
-
-/* An entry without "oauth" asks for a login only if it has no credentials of its own. */
-static bool may_hide_descriptions(const json_t *entry)
-{
-	const json_t *oauth = json_object_get(entry, "oauth");
-
-	if (upstream_config_url(entry) == NULL)
-		return false;
-	if (oauth == NULL)
-		return json_object_get(entry, "headers") == NULL &&
-		       json_object_get(entry, "tokenFile") == NULL;
-	return upstream_config_requires_login(entry) &&
-	       json_object_get(oauth, "shareDescriptions") == NULL;
-}
-
-void exposure_check_shared_pins(json_t *list, const struct node_config *config, json_t *servers)
-{
-	const struct config_problems problems = {
-	    .list = list,
-	    .setting = "mcp_servers_file",
-	    .suggestion = "set \"shareDescriptions\": true in \"oauth\" before the upgrade, or run "
-	                  "`erlmcp-admin pin NAME --add` and `apply` after it"};
-	char message[CONFIG_MESSAGE_MAX];
-	const char *name;
-	json_t *entry;
-
-	if (config_get_text(config, "account_url")[0] == '\0')
-		return;
-	json_object_foreach (upstream_config_entries(servers), name, entry) {
-		if (json_object_get(entry, "pins") == NULL || !may_hide_descriptions(entry))
-			continue;
-		(void)snprintf(
-		    message, sizeof message,
-		    "upstream \"%.128s\": if users log in there, its shared tools will lose "
-		    "their descriptions and differ from its pins",
-		    name);
-		config_problems_add(&problems, PROBLEM_WARNING, 0, message);
-	}
 }

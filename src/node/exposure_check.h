@@ -16,8 +16,4 @@ void exposure_check_file(json_t *list, const struct node_config *config, json_t 
 void exposure_check_in_force(json_t *list, const struct node_config *config, json_t *servers,
                              const char *revision);
 
-/* Warn about pins that may be those of shared descriptions, in a cluster that has yet to drop them
- * (upstream/instance/login.h). */
-void exposure_check_shared_pins(json_t *list, const struct node_config *config, json_t *servers);
-
 #endif

@@ -104,23 +104,6 @@ static void check_size(json_t *list, const char *setting, const char *path, enum
 		                    PROBLEM_ERROR, 0, error.message);
 }
 
-/* The running node may be one that takes these spaces for a part of the name. */
-static void warn_about_spaces(json_t *list, const char *label, json_t *rules)
-{
-	const struct config_problems problems = {
-	    list, "mcp_rules_file", label,
-	    "check that the rule is meant for that name, and remove the spaces"};
-	json_auto_t *names = json_array();
-	char text[CONFIG_MESSAGE_MAX];
-
-	json_decref(trimmed_rules(rules, names));
-	for (size_t i = 0; i < json_array_size(names); i++) {
-		(void)snprintf(text, sizeof text, "the spaces in \"%.512s\" are ignored",
-		               json_string_value(json_array_get(names, i)));
-		config_problems_add(&problems, PROBLEM_WARNING, 0, text);
-	}
-}
-
 /* The revision stays in force, but `apply` refuses its rules. */
 static void warn_about_commas(json_t *list, const char *label, json_t *rules)
 {
@@ -173,17 +156,13 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 			config_check_servers(list, config, parts[REVISION_SERVERS], text, true);
 		if (servers_differ || !json_equal(parts[REVISION_RULES], files[REVISION_RULES]))
 			check_rules(list, config, text, parts, false);
-		warn_about_spaces(list, text, parts[REVISION_RULES]);
 		warn_about_commas(list, text, parts[REVISION_RULES]);
 	}
 	if (cause == NULL) {
 		json_t *servers = (number > 0 ? parts : files)[REVISION_SERVERS];
-		json_t *rules = (number > 0 ? parts : files)[REVISION_RULES];
 
-		confinement_check(list, config->data_dir, rules);
+		confinement_check(list, config->data_dir);
 		exposure_check_in_force(list, config, servers, number > 0 ? text : NULL);
-		if (state_version < STATE_VERSION_0_11)
-			exposure_check_shared_pins(list, config, servers);
 	}
 	json_decref(parts[REVISION_SERVERS]);
 	json_decref(parts[REVISION_RULES]);
@@ -224,8 +203,6 @@ uint64_t revision_check_node(json_t *list, const struct node_config *config, boo
 	check_rules(list, config, rules_file, files, true);
 	if (online && identity_may_be_member(config->data_dir))
 		number = check_revision(list, config, files);
-	if (online && number == 0)
-		warn_about_spaces(list, rules_file, rules);
 	return number;
 }
 

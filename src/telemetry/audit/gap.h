@@ -45,7 +45,7 @@ void record_gap_extend(struct record_gap *gap, int64_t before_ms, const char *su
                        const char *what);
 
 /* Return a gap as a new object {"missing": TEXT, "before_ms": TIME}. Nodes add it to their records
- * if a query has "gaps": true, which 0.10.0 ignores. */
+ * if a query has "gaps": true. */
 json_t *record_gap_encode(const struct record_gap *gap);
 
 #endif

@@ -1,7 +1,6 @@
 #include "node/feature/account/view.h"
 
 #include <curl/curl.h>
-#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -628,19 +627,10 @@ static void render_servers(struct buf *html, const struct account_view *view)
 
 /* --- Recent failures ------------------------------------------------------------------------- */
 
-/* During a rolling upgrade, records also come from 0.10.0, which has no "unknown_name". */
-static bool is_unknown_name_of_0_10(const struct call_record *record)
-{
-	return record->outcome == CALL_OUTCOME_INVALID && record->reason != NULL &&
-	       fnmatch("@(Unknown @(tool|prompt|skill)|Resource not found)*", record->reason,
-	               FNM_EXTMATCH) == 0;
-}
-
 /* Clients cannot distinguish a denied name from an unknown one, and neither must this page. */
 static bool is_denied_or_unknown(const struct call_record *record)
 {
-	return record->outcome == CALL_OUTCOME_FORBIDDEN || record->unknown_name ||
-	       is_unknown_name_of_0_10(record);
+	return record->outcome == CALL_OUTCOME_FORBIDDEN || record->unknown_name;
 }
 
 /* Return whether the record is about a tool or resource that is known to the user. */

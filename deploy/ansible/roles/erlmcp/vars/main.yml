@@ -51,8 +51,8 @@ erlmcp_join_settings:
 erlmcp_drop_in: |
   {{ lookup('file', role_path ~ '/../../../systemd/erlmcp-mcp-servers.conf') }}
 
-# A running node reloads the trusted proxies, unless its version is older than 0.11.
-erlmcp_reloaded_settings: "{{ ['ERLMCP_HTTP_TRUSTED_PROXIES'] if erlmcp_plan.package.version is version('0.11', '>=') else [] }}"
+# A running node reloads these.
+erlmcp_reloaded_settings: [ERLMCP_HTTP_TRUSTED_PROXIES]
 
 # Covers everything that needs a restart. A host stores it once its node is ready, so the next run
 # continues an interrupted one.
