@@ -114,6 +114,7 @@ struct node_config {
 	 * serves the user who started it. Deliberately not a configuration key. */
 	bool local;
 	bool supervised;           /* it belongs to one of those commands, even if it is exposed */
+	bool labels_log;           /* that command filters its log; see log_config.labels */
 	const char *default_state; /* --state option (borrowed from argv), or NULL */
 
 	/* The structs of the registered sections; see config_register(). */

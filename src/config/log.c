@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -15,6 +16,7 @@
 #include "config/config.h"
 #include "config/limits.h"
 #include "lib/base/alloc.h"
+#include "lib/base/fnv.h"
 #include "lib/base/printable.h"
 #include "lib/os/async_writer.h"
 #include "lib/os/path_io.h"
@@ -23,11 +25,16 @@
 enum {
 	TRUNCATED_TEXT_MAX = 512, /* fits in LOG_LINE_MAX even if every byte is escaped */
 	TERMINAL_CHUNK = 64,      /* bytes a terminal accepts whenever poll() reports POLLOUT */
+	DIGESTED_TEXT_MAX = 240,  /* the rest of a long message often differs between nodes */
 };
+
+/* Starts and ends a label. It is escaped in messages, so that none can have a label of its own. */
+#define LABEL_MARK "\036"
 
 struct log {
 	_Atomic(enum log_level) level;
 	bool json;
+	bool labels;
 	int fd;         /* standard output or the log file */
 	bool is_file;   /* fd is the log file, which is rotated */
 	bool may_block; /* fd is a pipe, socket or terminal */
@@ -75,6 +82,30 @@ void log_format(struct buf *b, bool json, const char *node, const struct timespe
 		printable_text(b, text);
 		buf_u8(b, '\n');
 	}
+}
+
+uint32_t log_subject_of_server(const char *name)
+{
+	return fnv32_text(FNV32_BASIS, name) | UINT32_C(1) << 31;
+}
+
+void log_put_label(struct buf *b, enum log_level level, uint32_t subject, const char *text)
+{
+	buf_printf(b, LABEL_MARK "%x %" PRIx32 " %" PRIx64 LABEL_MARK, (unsigned)level, subject,
+	           fnv64(FNV64_BASIS, text, strnlen(text, DIGESTED_TEXT_MAX)));
+}
+
+const char *log_read_label(const char *line, struct log_label *ret)
+{
+	unsigned level = LOG_LEVELS;
+	int len = 0;
+
+	(void)sscanf(line, LABEL_MARK "%1x %8" SCNx32 " %16" SCNx64 LABEL_MARK "%n", &level,
+	             &ret->subject, &ret->digest, &len);
+	if (len == 0 || level >= LOG_LEVELS)
+		return NULL;
+	ret->level = (enum log_level)level;
+	return line + len;
 }
 
 static enum status open_file(struct log *l)
@@ -149,6 +180,7 @@ enum status log_open(const struct log_config *config, struct log **ret, char *er
 	l->fd = -1;
 	l->level = config->level;
 	l->json = config->json;
+	l->labels = config->labels;
 	l->max_file_bytes = config->max_file_bytes;
 	l->max_files = config->max_files;
 	buf_init(&l->line, (size_t)LOG_LINE_MAX * 8);
@@ -293,20 +325,27 @@ static void write_line(struct log *l, const void *line, size_t len)
 	l->size += (int64_t)written;
 }
 
-static void emit_message(struct log *l, enum log_level level, const char *text)
+static void format_line(struct log *l, enum log_level level, uint32_t subject, const char *text)
 {
-	char truncated[TRUNCATED_TEXT_MAX + 4];
 	struct timespec now;
-	enum status st;
 
 	clock_gettime(CLOCK_REALTIME, &now);
 	buf_reset(&l->line);
+	if (l->labels)
+		log_put_label(&l->line, level, subject, text);
 	log_format(&l->line, l->json, l->node, &now, level, text);
+}
+
+static void emit_message(struct log *l, enum log_level level, uint32_t subject, const char *text)
+{
+	char truncated[TRUNCATED_TEXT_MAX + 4];
+	enum status st;
+
+	format_line(l, level, subject, text);
 	if (l->line.len > LOG_LINE_MAX) {
 		/* The text is mostly escapes and hardly readable, so log only its start. */
 		(void)snprintf(truncated, sizeof truncated, "%.*s...", TRUNCATED_TEXT_MAX, text);
-		buf_reset(&l->line);
-		log_format(&l->line, l->json, l->node, &now, level, truncated);
+		format_line(l, level, subject, truncated);
 	}
 	st = buf_status(&l->line);
 	if (st == ST_OK && l->writer != NULL)
@@ -328,7 +367,8 @@ static void keep_public_form(struct log *l, enum log_level level, const char *pu
 		public_log_add(l->line.base, l->line.len);
 }
 
-void log_forms(struct log *l, enum log_level level, const char *text, const char *public_text)
+void log_forms(struct log *l, enum log_level level, uint32_t subject, const char *text,
+               const char *public_text)
 {
 	const uint64_t dropped = l->dropped;
 	char notice[64];
@@ -340,13 +380,13 @@ void log_forms(struct log *l, enum log_level level, const char *text, const char
 		(void)snprintf(notice, sizeof notice, "%llu log lines could not be written",
 		               (unsigned long long)dropped);
 		l->dropped = 0;
-		emit_message(l, LOG_WARNING, notice);
+		emit_message(l, LOG_WARNING, LOG_SUBJECT_NODE, notice);
 		if (l->dropped > 0)
 			l->dropped = dropped; /* the report itself was dropped */
 	}
 	if (public_text[0] != '\0')
 		keep_public_form(l, level, public_text);
-	emit_message(l, level, text);
+	emit_message(l, level, subject, text);
 }
 
 void log_vline(struct log *l, enum log_level level, const char *fmt, va_list args)
@@ -361,7 +401,8 @@ void log_vline(struct log *l, enum log_level level, const char *fmt, va_list arg
 	if (level >= LOG_WARNING || strcmp(fmt, "%s") != 0)
 		public_vprintf(&public_text, fmt, args);
 	(void)vsnprintf(text, sizeof text, fmt, args);
-	log_forms(l, level, text, buf_text(&public_text) == NULL ? "" : buf_text(&public_text));
+	log_forms(l, level, LOG_SUBJECT_NODE, text,
+	          buf_text(&public_text) == NULL ? "" : buf_text(&public_text));
 }
 
 void log_line(struct log *l, enum log_level level, const char *fmt, ...)

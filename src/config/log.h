@@ -24,12 +24,23 @@
 /* Severity of a log message, in increasing order. LOG_LEVELS is the number of levels. */
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_NOTICE, LOG_WARNING, LOG_ERROR, LOG_LEVELS };
 
+/* What a message is about: one of these, or the log_subject_of_server() of one MCP server. */
+enum : uint32_t { LOG_SUBJECT_NODE, LOG_SUBJECT_SERVERS };
+
+/* The fields of a line, for a parent process that merges the logs of several nodes. */
+struct log_label {
+	enum log_level level;
+	uint32_t subject;
+	uint64_t digest; /* of the start of the message, without the time and the node */
+};
+
 struct log;
 
 /* Level, format, destination and rotation options for log_open(). */
 struct log_config {
 	enum log_level level; /* minimum level that is written */
 	bool json;
+	bool labels;            /* start each line with a label; see log_read_label() */
 	const char *node;       /* node name for JSON output; copied */
 	const char *dir;        /* directory of erlmcp.log, or NULL for stdout; copied */
 	int64_t max_file_bytes; /* rotate before the file exceeds this size */
@@ -70,7 +81,18 @@ void log_vline(struct log *l, enum log_level level, const char *fmt, va_list arg
 
 /* Log a message that is already formatted, if its level is enabled. Bug reports get public_text
  * instead (lib/os/public_log.h), or nothing if it is empty. */
-void log_forms(struct log *l, enum log_level level, const char *text, const char *public_text);
+void log_forms(struct log *l, enum log_level level, uint32_t subject, const char *text,
+               const char *public_text);
+
+/* Return the subject of the messages about the MCP server with this name. */
+uint32_t log_subject_of_server(const char *name);
+
+/* If line starts with a label, store that in *ret and return the rest of the line. Otherwise
+ * return NULL. */
+const char *log_read_label(const char *line, struct log_label *ret);
+
+/* Append the label of a message to b. */
+void log_put_label(struct buf *b, enum log_level level, uint32_t subject, const char *text);
 
 /* Append one log line to b, as text or JSON, including the trailing newline. Performs no I/O. */
 void log_format(struct buf *b, bool json, const char *node, const struct timespec *timestamp,

@@ -1,11 +1,13 @@
 #include "node/http_endpoint.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "gateway/gateway.h"
 #include "lib/net/socket.h"
 #include "lib/os/host_limits.h"
 #include "lib/os/path_io.h"
+#include "lib/os/public_log.h"
 #include "node/feature/quarantine/feature.h"
 #include "node/memory_budgets.h"
 #include "node/node_internal.h"
@@ -22,8 +24,11 @@ enum { STARTUP_WAIT_BUDGET_MS = 10000 };
 static void log_upstream_message(void *arg, enum upstream_log_level level, const char *text)
 {
 	const struct node *n = arg;
+	char line[FRONTEND_LOG_MAX];
 
-	log_line(n->log, gateway_upstream_log_level(level), "MCP server %s", text);
+	(void)snprintf(line, sizeof line, "MCP server %s", text);
+	log_forms(n->log, gateway_upstream_log_level(level), LOG_SUBJECT_SERVERS, line,
+	          "MCP server " PUBLIC_OMITTED);
 }
 
 /* Load the upstream definitions from the servers file. Without one, a revision can add some. */

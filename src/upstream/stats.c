@@ -139,19 +139,23 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 }
 
 /* A reason that is too long is cut between two of its causes if possible, and says so. */
-static void abridge_skip(const char *reason, char *ret, size_t cap)
+static void abridge_skip(const json_t *skip, char *ret, size_t cap)
 {
+	static const char label[] = "skipped: ";
 	static const char more[] = ". `doctor` on that node shows the rest";
-	char *end = NULL;
+	const json_t *breaks = skipped_breaks(skip);
 
-	if ((size_t)snprintf(ret, cap, "skipped: %s", reason) < cap)
+	if ((size_t)snprintf(ret, cap, "%s%s", label, skipped_reason(skip)) < cap)
 		return;
-	for (char *at = ret; (at = strstr(at, ". Also, ")) != NULL; at++) {
-		if ((size_t)(at - ret) + sizeof more <= cap)
-			end = at;
+	for (size_t i = json_array_size(breaks); i-- > 0;) {
+		const size_t end =
+		    strlen(label) + (size_t)json_integer_value(json_array_get(breaks, i));
+
+		if (end + sizeof more <= cap) {
+			memcpy(ret + end, more, sizeof more);
+			return;
+		}
 	}
-	if (end != NULL)
-		memcpy(end, more, sizeof more);
 }
 
 void upstream_get_skipped_stats(const struct upstream_set *set, const char *name,
@@ -163,6 +167,6 @@ void upstream_get_skipped_stats(const struct upstream_set *set, const char *name
 	                                     upstream_set_now_ms(set) - set->file->skipped_ms,
 	                                 .latency.scale = SCALE_CALL};
 	(void)snprintf(stats->name, sizeof stats->name, "%s", name);
-	abridge_skip(skipped_reason(skip), stats->last_error, sizeof stats->last_error);
+	abridge_skip(skip, stats->last_error, sizeof stats->last_error);
 	stats->check = fail_check(stats, skipped_reason(skip));
 }

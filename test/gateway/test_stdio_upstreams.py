@@ -245,7 +245,8 @@ class Serve(subprocess.Popen):
             stderr=subprocess.PIPE,
         )
         self.url = self.stdout.readline().split()[-1]
-        self.wait_message("6 tools")
+        line = self.wait_message("6 tools")
+        assert re.match(r"[0-9T:.-]+Z \[notice\] MCP server ", line), line
 
     def wait_message(self, words):
         """Return the next stderr line that contains `words`, skipping others such as stall warnings."""

@@ -1,53 +1,39 @@
 #include "cmd/erlmcp/log_filter.h"
 
-#include <stdio.h>
-#include <string.h>
-
-/* Return the length of the "MCP server NAME" prefix of text. */
-static size_t server_prefix_len(const char *text)
+/* After a warning about a server, a repeat of an earlier message about it indicates a state change
+ * and must be shown. */
+static void clear_server_history(struct log_filter *filter, uint32_t subject)
 {
-	const char *colon = strstr(text, ": ");
-
-	return colon == NULL ? strlen(text) : (size_t)(colon - text);
-}
-
-/* Drop the history of the server named in text. After a warning, a repeat of an earlier message
- * indicates a state change and must be shown. */
-static void clear_server_history(struct log_filter *filter, const char *text)
-{
-	const size_t len = server_prefix_len(text);
-
 	for (unsigned i = 0; i < LOG_FILTER_LINES_MAX; i++) {
-		if (strncmp(filter->history[i], text, len) == 0)
-			filter->history[i][0] = '\0';
+		if (filter->history[i].subject == subject)
+			filter->history[i] = (struct log_label){0};
 	}
 }
 
-static bool is_duplicate(const struct log_filter *filter, const char *text)
+static bool is_duplicate(const struct log_filter *filter, const struct log_label *label)
 {
 	for (unsigned i = 0; i < LOG_FILTER_LINES_MAX; i++) {
-		if (strncmp(filter->history[i], text, LOG_FILTER_TEXT_MAX - 1) == 0)
+		if (filter->history[i].digest == label->digest)
 			return true;
 	}
 	return false;
 }
 
-bool log_filter_accept(struct log_filter *filter, const char *line)
+const char *log_filter_apply(struct log_filter *filter, const char *line)
 {
-	const bool is_warning = strstr(line, "[warning] ") != NULL;
-	const char *text = strstr(line, "] MCP server ");
+	struct log_label label;
+	const char *text = log_read_label(line, &label);
 
-	if (text == NULL && (is_warning || strstr(line, "[notice] ") != NULL))
-		return false;
 	if (text == NULL)
-		text = strstr(line, "[error] ");
-	if (text == NULL)
-		return true;
-	if (is_duplicate(filter, text))
-		return false;
-	if (is_warning)
-		clear_server_history(filter, text);
-	(void)snprintf(filter->history[filter->next++ % LOG_FILTER_LINES_MAX], LOG_FILTER_TEXT_MAX,
-	               "%s", text);
-	return true;
+		return line;
+	if (label.subject == LOG_SUBJECT_NODE && label.level < LOG_NOTICE)
+		return text; /* an operator has lowered this node's level */
+	if (label.subject == LOG_SUBJECT_NODE && label.level < LOG_ERROR)
+		return NULL;
+	if (is_duplicate(filter, &label))
+		return NULL;
+	if (label.level == LOG_WARNING && label.subject != LOG_SUBJECT_SERVERS)
+		clear_server_history(filter, label.subject);
+	filter->history[filter->next++ % LOG_FILTER_LINES_MAX] = label;
+	return text;
 }

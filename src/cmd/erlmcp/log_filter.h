@@ -4,21 +4,19 @@
 #ifndef CMD_ERLMCP_LOG_FILTER_H
 #define CMD_ERLMCP_LOG_FILTER_H
 
-#include <stddef.h>
+#include "config/log.h"
 
-enum {
-	LOG_FILTER_LINES_MAX = 64, /* history size; lines evicted from it may be shown again */
-	LOG_FILTER_TEXT_MAX = 256,
-};
+enum { LOG_FILTER_LINES_MAX = 64 }; /* history size; lines evicted from it may be shown again */
 
 /* Ring buffer of recently shown log messages, used to suppress duplicates. */
 struct log_filter {
-	char history[LOG_FILTER_LINES_MAX][LOG_FILTER_TEXT_MAX];
+	struct log_label history[LOG_FILTER_LINES_MAX];
 	unsigned next; /* next slot to overwrite, modulo the history size */
 };
 
-/* Return true if the log line should be shown, and record it so that duplicates are suppressed.
- * line has no trailing newline. The filter must be zeroed before first use. */
-bool log_filter_accept(struct log_filter *filter, const char *line);
+/* Return the part of line that should be shown, which omits its label, or NULL for nothing. A line
+ * without a label, such as a crash report's, is always shown. line has no trailing newline. The
+ * filter must be zeroed before first use. */
+const char *log_filter_apply(struct log_filter *filter, const char *line);
 
 #endif

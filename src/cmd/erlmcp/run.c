@@ -81,6 +81,7 @@ int run_node(struct cli *c, bool detached)
 	const struct log_config log_config = {
 	    .level = (enum log_level)v->log_level,
 	    .json = v->log_format == LOG_FORMAT_JSON,
+	    .labels = v->labels_log,
 	    .node = v->node_name,
 	    .dir = detached ? v->log_dir : NULL,
 	    .max_file_bytes = v->log_file_bytes,

@@ -69,6 +69,7 @@ static int node_process_main(const struct supervisor *sup, unsigned index, int l
 	}
 	sup->cli->config.values.local = !sup->cluster->exposed;
 	sup->cli->config.values.supervised = true;
+	sup->cli->config.values.labels_log = log_fd >= 0;
 	(void)mkdir(sup->cli->config.values.data_dir, 0700);
 	if (sup->cluster->discoverable && !serve_instance_record(sup->cli, sup->cluster->url))
 		(void)fprintf(stderr,
@@ -117,10 +118,13 @@ static void start_node(struct supervisor *sup, unsigned index)
 
 static void flush_log_line(struct supervisor *sup, struct node_process *node)
 {
+	const char *shown;
+
 	node->line[node->line_len] = '\0';
 	node->line_len = 0;
-	if (log_filter_accept(&sup->log_filter, node->line))
-		(void)fprintf(stderr, "%s\n", node->line);
+	shown = log_filter_apply(&sup->log_filter, node->line);
+	if (shown != NULL)
+		(void)fprintf(stderr, "%s\n", shown);
 }
 
 static void read_node_log(struct supervisor *sup, struct node_process *node)

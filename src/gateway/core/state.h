@@ -94,6 +94,10 @@ struct gateway {
 /* Return the gateway that the HTTP thread hosts, or NULL if it has none. */
 struct gateway *gateway_of(const struct frontend *f);
 
+/* Like frontend_log(), for a message about an upstream, whose name is put in front. */
+void gateway_log_upstream(const struct gateway *gw, enum log_level level,
+                          const struct provider *upstream, const char *fmt, ...) PRINTF(4, 5);
+
 /* Log a warning about an upstream. */
 void gateway_log_warning(const struct gateway *gw, const struct provider *upstream,
                          const char *problem, const char *cause);

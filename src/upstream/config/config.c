@@ -183,7 +183,7 @@ static void log_both_forms(const struct upstream_config *config, enum upstream_l
 		(void)snprintf(public_line, sizeof public_line, "%.64s: %.180s", config->name,
 		               public_text);
 	if (ops->log_forms != NULL)
-		ops->log_forms(ops->arg, level, text, public_line);
+		ops->log_forms(ops->arg, level, config->name, text, public_line);
 	else
 		ops->log(ops->arg, level, text);
 }

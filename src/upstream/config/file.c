@@ -99,16 +99,20 @@ static json_t *describe_skip(const struct upstream_config *config, struct error_
 	char text[UPSTREAM_REASON_MAX];
 	const enum status st = error_list_format(errors, NULL, text, sizeof text);
 	AUTO_BUF all = buf_with_limit(SIZE_MAX);
+	json_auto_t *ends = json_array();
 
 	if (st != ST_NOT_FOUND)
 		return json_pack("[i, o]", (int)st, json_text(text));
 	needs_check_host(config, 1, errors);
 	for (size_t i = 0; i < errors->n && all.len < UPSTREAM_REASON_MAX; i++) {
 		error_format(&errors->items[i], ERROR_FOR_OPERATOR, text, sizeof text);
-		buf_printf(&all, "%s%s", i == 0 ? "" : ". Also, ", text);
+		if (i > 0) {
+			(void)json_array_append_new(ends, json_integer((json_int_t)all.len));
+			buf_printf(&all, ". Also, ");
+		}
+		utf8_append_sanitized(&all, text_view(text));
 	}
-	return json_pack("[i, o]", (int)st,
-	                 json_text(buf_text(&all) == NULL ? "" : buf_text(&all)));
+	return json_pack("[i, s, O]", (int)st, buf_text(&all) == NULL ? "" : buf_text(&all), ends);
 }
 
 /* Store the entry's settings in *ret. Returns NULL if they are usable, or else describe_skip(). */
@@ -261,23 +265,27 @@ bool upstream_file_is_repaired(struct upstream_file *file)
 
 void upstream_file_log_skipped(const struct upstream_file *file)
 {
+	const struct upstream_set_ops *ops = &file->set->ops;
 	char text[UPSTREAM_REASON_MAX + 128];
 	const char *name;
 	json_t *skip;
 
 	json_object_foreach (file->skipped, name, skip) {
+		const enum upstream_log_level level =
+		    skipped_status(skip) == ST_REFUSED ? UPSTREAM_LOG_NOTICE : UPSTREAM_LOG_WARNING;
+
 		if (awaits_secrets(file, name) && skipped_status(skip) == ST_NOT_FOUND)
 			continue;
 		(void)snprintf(text, sizeof text, "%.64s: skipping this upstream: %s", name,
 		               skipped_reason(skip));
-		file->set->ops.log(file->set->ops.arg,
-		                   skipped_status(skip) == ST_REFUSED ? UPSTREAM_LOG_NOTICE
-		                                                      : UPSTREAM_LOG_WARNING,
-		                   text);
+		if (ops->log_forms != NULL)
+			ops->log_forms(ops->arg, level, name, text, "is skipped");
+		else
+			ops->log(ops->arg, level, text);
 	}
 	json_object_foreach (file->invalid_tool_sets, name, skip) {
 		(void)snprintf(text, sizeof text, "tool set %.64s is not served: %s", name,
 		               json_string_value(skip));
-		file->set->ops.log(file->set->ops.arg, UPSTREAM_LOG_WARNING, text);
+		ops->log(ops->arg, UPSTREAM_LOG_WARNING, text);
 	}
 }

@@ -24,7 +24,7 @@ struct upstream_file {
 	bool is_project;       /* see variables_find_workspace() */
 	struct queue configs;  /* a struct upstream_config for each usable entry */
 	json_t *plain_names;   /* {SANITIZED NAME: how many entries have it} */
-	json_t *skipped;       /* {NAME: [CODE, TEXT]} for the other enabled entries */
+	json_t *skipped;       /* {NAME: [CODE, TEXT, BREAKS]} for the other enabled entries */
 	int64_t skipped_ms;    /* when skipped was last replaced */
 	json_t *tool_sets;     /* {NAME: DEFINITION}; see config/tool_sets.h */
 	json_t *invalid_tool_sets; /* {NAME: REASON} for those that are not served */
@@ -80,6 +80,13 @@ static inline enum status skipped_status(const json_t *skip)
 static inline const char *skipped_reason(const json_t *skip)
 {
 	return json_string_value(json_array_get(skip, 1));
+}
+
+/* Return the borrowed array of the offsets in that message at which one cause ends and another
+ * follows, in increasing order. It is empty or NULL if there is only one cause. */
+static inline const json_t *skipped_breaks(const json_t *skip)
+{
+	return json_array_get(skip, 2);
 }
 
 #endif

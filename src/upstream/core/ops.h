@@ -27,9 +27,10 @@ typedef void (*upstream_link_cb)(const char *upstream, const char *user, const c
 struct upstream_set_ops {
 	void *arg;
 	void (*log)(void *arg, enum upstream_log_level level, const char *text);
-	/* Like log, with the form of the message that a bug report may have, or "". May be NULL. */
-	void (*log_forms)(void *arg, enum upstream_log_level level, const char *text,
-	                  const char *public_text);
+	/* Like log, for a message about the upstream `name`, with the form of it that a bug report
+	 * may have, or "". May be NULL. */
+	void (*log_forms)(void *arg, enum upstream_log_level level, const char *name,
+	                  const char *text, const char *public_text);
 	/* A reload of the file has changed the upstream `name`. action is "add_upstream",
 	 * "change_upstream" or "remove_upstream". May be NULL. */
 	void (*on_config_changed)(void *arg, const char *action, const char *name);

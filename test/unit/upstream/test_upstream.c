@@ -38,10 +38,16 @@ static void on_log(void *arg, enum upstream_log_level level, const char *text)
 	(void)snprintf(r->log + len, sizeof r->log - len, "%d %s\n", (int)level, text);
 }
 
+static int64_t stopped_clock(void *arg)
+{
+	(void)arg;
+	return 0;
+}
+
 static enum status load_with_options(struct loaded_config *r, const char *text,
                                      const struct upstream_set_options *options)
 {
-	const struct upstream_set_ops ops = {.arg = r, .log = on_log};
+	const struct upstream_set_ops ops = {.arg = r, .log = on_log, .now_us = stopped_clock};
 	char path[] = "/tmp/erlmcp-servers-XXXXXX";
 	const int fd = mkstemp(path);
 	enum status st;
@@ -248,6 +254,25 @@ TEST(upstream_with_unset_variable_is_skipped)
 	    "2 b: skipping this upstream: ${input:no-key} has no value; set the environment "
 	    "variable INPUT_NO_KEY. Also, x: no such program in this node's PATH; install it, or "
 	    "give its full path\n");
+	upstream_set_free(r.upstreams);
+}
+
+TEST(long_reason_for_a_skip_is_cut_between_its_causes)
+{
+	static struct upstream_stats stats[UPSTREAMS_MAX];
+	struct loaded_config r;
+
+	/* The name of the program must not pass for the start of another cause. */
+	assert_int_equal(
+	    load_config(&r,
+	                "{\"mcpServers\": {\"b\": {\"args\": [\"${input:no-key}\"], \"command\": "
+	                "\"x. Also, a name that is so long that the whole reason does not fit in "
+	                "the statistics of an upstream\"}}}"),
+	    ST_OK);
+	assert_int_equal(upstream_set_get_stats(r.upstreams, stats), 1);
+	assert_string_equal(stats[0].last_error,
+	                    "skipped: ${input:no-key} has no value; set the environment variable "
+	                    "INPUT_NO_KEY. `doctor` on that node shows the rest");
 	upstream_set_free(r.upstreams);
 }
 
