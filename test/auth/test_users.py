@@ -258,12 +258,15 @@ def test_revocations_are_retried(lab):
     )
 
 
+@pytest.mark.parametrize(
+    "version", ["", pytest.param("0.10.0", marks=pytest.mark.old_formats)], ids=["previous", "old"]
+)
 @pytest.mark.parametrize("provider", [True, False], ids=["account", "key"])
-def test_capitalized_secrets(provider):
+def test_capitalized_secrets(provider, version):
     """what was sealed for a capitalized address is readable with any spelling, until the user is removed"""
     with Cluster(1, provider=provider) as lab:
         account = "Ann@Example.com"
-        lab.nodes[0].release = previous_release()
+        lab.nodes[0].release = previous_release(version=version)
         if provider:
             lab.settings["ERLMCP_OIDC_USER_CLAIM"] = "preferred_username"
             lab.provider.claims[account]["email"] = "ann@example.com"

@@ -39,10 +39,8 @@ def apply(lab, servers, *options, code=0):
 
 
 def validate_online(node):
-    """Run this release's command, whichever the node has. Returns the exit code and the problems."""
-    release, node.release = node.release, "erlmcp"
+    """Return the exit code and the problems."""
     done = node.run("erlmcp", "validate", "--online", "--json")
-    node.release = release
     assert PASSWORD not in done.stdout + done.stderr
     problems = json.loads(done.stdout)["problems"]
     return done.returncode, "\n".join(
@@ -156,31 +154,42 @@ def test_hidden_arguments_are_accepted(unstarted):
     assert validate_online(node)[0] == 0
 
 
-def test_upgrade_with_exposed_secrets(unstarted):
-    """validate names what the previous release has accepted, which stays in force until it changes"""
-    lab, node = unstarted, unstarted.nodes[0]
-    node.release = previous_release()
-    lab.serve("files")
-    servers = {
-        "files": lab.files,
-        "db": lab.with_arguments("${DATABASE}"),
-        "wiki": {**lab.files, "env": {"LOGIN": PASSWORD}},
-    }
+def test_arguments_that_become_visible(unstarted):
+    """validate names an entry that is no longer hidden, which stays in force until it changes"""
+    lab = unstarted
+    node = start(lab, HIDE_PROCESSES, "files")
+    servers = {"files": lab.files, "db": lab.with_arguments("${DATABASE}")}
     apply(lab, servers)
+    node.stop()
+    start(lab, ())
+    lab.wait_listed("db")
     code, problems = validate_online(node)
     assert code != 0
     assert re.search(r'error: upstream "db": args\[1\] contains a secret.*"env"', problems)
-    assert re.search(r"warning: mcpServers.wiki.env.LOGIN is a literal.*secrets_key_file", problems)
-
-    upgrade(lab, node)
-    lab.wait_listed("db", "wiki")
     assert team.User(node, "alice").initialize().call("db_run", code="result = 1") == "ok 1"
-    servers["wiki"]["title"] = "Wiki"
+    servers["files"] = {**lab.files, "title": "Files"}
     apply(lab, servers)
     changed = servers | {"db": servers["db"] | {"timeout": 9}}
     assert "contains a secret" in apply(lab, changed, code=REJECTED)
-    changed = servers | {"wiki": {**lab.files, "env": {"LOGIN": "another"}}}
-    assert "is a literal value" in apply(lab, changed, code=REJECTED)
+
+
+@pytest.mark.old_formats
+def test_stored_literal_secret():
+    """validate names a literal secret that 0.10.0 has stored, which stays in force until it changes"""
+    lab = Cluster(1)
+    (node,) = lab.nodes
+    node.release = previous_release("erlmcp-admin", version="0.10.0")
+    with lab.serve("notes"):
+        wiki = {**lab.notes, "env": {"LOGIN": PASSWORD}}
+        path = lab.save({"mcpServers": {"wiki": wiki}})
+        assert node.run(node.release + "-admin", "apply", "--servers", path).returncode == 0
+        upgrade(lab, node)
+        lab.wait_listed("wiki")
+        problems = validate_online(node)[1]
+        assert re.search(r"warning: mcpServers.wiki.env.LOGIN is a literal.*secrets_key", problems)
+        apply(lab, {"wiki": {**wiki, "title": "Wiki"}})
+        changed = {"wiki": {**wiki, "env": {"LOGIN": "another"}}}
+        assert "is a literal value" in apply(lab, changed, code=REJECTED)
 
 
 def test_local_run_is_unaffected():
@@ -195,8 +204,9 @@ def test_local_run_is_unaffected():
             assert "out of luck" in client.call("a_remember", word="a")
 
 
+@pytest.mark.old_formats
 def test_shared_descriptions_are_dropped():
-    """a list that the previous release has shared loses its descriptions once all members are upgraded"""
+    """a list that 0.10.0 has shared loses its descriptions, unless its entry shares them"""
 
     def visible_to(person, node):
         client = team.User(node, person.name, person.key)
@@ -204,38 +214,29 @@ def test_shared_descriptions_are_dropped():
         return json.dumps([hello, client.request("tools/list")])
 
     with ProtectedUpstream() as wiki, ProtectedUpstream() as shared, SignInCluster(
-        3,
+        1,
         provider=False,
         public_url=PUBLIC_URL,
-        wiki={"url": wiki.url, "pins": {"tools": {"search": ["sha256:" + "0" * 64]}}},
+        wiki={"url": wiki.url},
         shared={"url": shared.url, "oauth": {"shareDescriptions": True}},
     ) as lab:
         wiki.RequestHandlerClass = shared.RequestHandlerClass = ProjectsHandler
-        for node in lab.nodes:
-            node.release = previous_release()
+        (node,) = lab.nodes
+        node.release = previous_release(version="0.10.0")
         lab.serve("wiki", "shared").wait_logins_known(1)
         alice, bob, carol = (Person(lab, name) for name in ("alice", "bob", "carol"))
         alice.connect("wiki")
         carol.connect("shared")
-        report = validate_online(lab.nodes[0])[1]
-        assert 'upstream "wiki": if users log in' in report and "pin NAME --add" in report
-        *first, last = lab.nodes
-        for node in first:
-            upgrade(lab, node)
-        for node in lab.nodes:
-            wait_until(
-                lambda node=node: "project-of-alice" in visible_to(bob, node), WAIT_TIMEOUT_S
-            )
+        for project in "project-of-alice", "project-of-carol":
+            wait_until(lambda project=project: project in visible_to(bob, node), WAIT_TIMEOUT_S)
 
-        upgrade(lab, last)
-        for node in lab.nodes:
-            wait_until(
-                lambda node=node: re.search(
-                    "^(?!.*project-of-alice).*wiki_search", visible_to(bob, node)
-                ),
-                WAIT_TIMEOUT_S,
-                f"{node} lists only the outline",
-            )
-            assert "project-of-carol" in visible_to(bob, node)
+        upgrade(lab, node)
+        wait_until(
+            lambda: re.search(
+                "^(?!.*project-of-alice)(?=.*project-of-carol).*wiki_search", visible_to(bob, node)
+            ),
+            WAIT_TIMEOUT_S,
+            "only the outline of wiki is listed",
+        )
         assert alice.call("wiki_whoami") == "alice"
-        wait_until(lambda: "project-of-alice" in visible_to(alice, last), WAIT_TIMEOUT_S)
+        wait_until(lambda: "project-of-alice" in visible_to(alice, node), WAIT_TIMEOUT_S)

@@ -9,6 +9,7 @@ import pytest
 from apply_cluster import REJECTED, Cluster, allow, history
 from diagnostics import alarms
 from gateway import ERLMCP, Gateway, python, rewrite
+from host import previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
 
@@ -123,6 +124,25 @@ def test_file_above_the_limit(lab, part):
     applied = node.admin("apply", "--dry-run", f"--{part}", path, code=REJECTED)
     assert f"{path}: the {part} take" in applied.output
     assert history(node) == before
+
+
+@pytest.mark.old_formats
+def test_stored_spaces_and_commas():
+    """rules that 0.10.0 has stored stay in force without their spaces, and validate names commas"""
+    with Cluster(1) as lab:
+        (node,) = lab.nodes
+        current, node.release = node.release, previous_release("erlmcp-admin", version="0.10.0")
+        lab.serve("notes")
+        rules = lab.save(allow("*", "!bob ", "!eve, !mal"))
+        assert node.run(node.release + "-admin", "apply", "--rules", rules).returncode == 0
+        node.release = current
+        node.restart()
+        lab.wait_serving()
+        lab.wait_listed("notes")
+        create_keys(node, "ann", "bob")
+        assert may_call(node, "ann")
+        assert not may_call(node, "bob")
+        assert '"!eve, !mal"' in output_of(node, "erlmcp", "validate", "--online")
 
 
 def url_of(lab, node=0, path="/mcp"):

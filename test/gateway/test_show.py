@@ -19,6 +19,7 @@ from gateway import Gateway
 from host import KERNEL_ABI, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 from registries import NpmRegistry
+from sign_in_cluster import new_key_line, write_private
 
 MASK = "<masked>"
 URL = "http://127.0.0.1:1/mcp"
@@ -350,6 +351,8 @@ def test_mixed_cluster():
     lab = Cluster().with_secrets_key()
     new, old, _ = lab.nodes
     old.release = previous_release()
+    key_file = write_private(os.path.join(lab.directory, "key"), new_key_line())
+    lab.settings["ERLMCP_SECRETS_KEY_FILE"] = key_file
     with lab.serve("notes"):
         old.admin("apply", "--force", *lab.servers(wiki={**lab.notes, "env": {"KEY": "hush"}}))
         wait_until(lambda: "wiki" in str(show(new, "--servers")), WAIT_TIMEOUT_S, "it has arrived")

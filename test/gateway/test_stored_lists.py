@@ -91,9 +91,7 @@ ENTRIES = {
 def cluster(*releases):
     with contextlib.ExitStack() as stack:
         url = stack.enter_context(ProtectedUpstream()).url
-        entries = {"login": {"url": url}}
-        if "erlmcp" in releases:  # the previous release shares descriptions by default
-            entries["login"]["oauth"] = {"shareDescriptions": True}
+        entries = {"login": {"url": url, "oauth": {"shareDescriptions": True}}}
         for name, entry in ENTRIES.items():
             server = stack.enter_context(HttpUpstream())
             server.name, server.RequestHandlerClass = name, ListingHandler

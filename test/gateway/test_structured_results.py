@@ -242,7 +242,7 @@ def test_causes(cause):
 
 
 def test_lists_of_the_previous_release(web):
-    """notes reach structuredContent in the sessions of both releases in a mixed cluster"""
+    """each release puts notes into structuredContent in the sessions of the other"""
     with gateway(3, web={"url": web.url, "state": "user"}) as lab:
         new, _, old = lab.nodes
         old.release = previous_release()
@@ -254,6 +254,7 @@ def test_lists_of_the_previous_release(web):
             WAIT_TIMEOUT_S,
             "the old node has the tools",
         )
-        for node in old, new:
-            user = team.User(node, "alice", key).initialize()
+        for creator, other in (old, new), (new, old):
+            user = team.User(creator, "alice", key).initialize()
+            user.node = other
             assert LOST in call_after_loss(web, user, "closed")["structuredContent"]["erlmcpNote"]

@@ -119,13 +119,12 @@ def test_hung_server():
 
 
 def test_with_the_previous_release():
-    """upgraded nodes judge their own calls together, and the older member keeps serving"""
+    """nodes of both releases judge their calls together"""
     with failing_team() as lab:
-        first, second, old = lab.nodes
+        new, old, _ = lab.nodes
         old.release = previous_release()
         lab.serve()
         lab.get_tool_errors(lab.alice, 5)
         lab.get_tool_errors(lab.bob, 5)
-        wait_failing([first, second], "search", 2)
-        assert "cause: at least 10 calls" in output(first, "upstreams", "search", code=1)
-        lab.get_tool_errors(team.User(old, "alice", key=lab.alice.key), 1)
+        wait_failing([new, old], "search", 2)
+        assert "cause: at least 10 calls" in output(new, "upstreams", "search", code=1)

@@ -424,8 +424,6 @@ def test_previous_examples():
         for text in texts
         for option, key in files.items()
         if key in text and '"$schema"' not in text
-        # This one is for a desktop client. As a servers file, it would expose its key in /proc.
-        if "Authorization:${AUTH}" not in text
     ]
     assert len(examples) >= 10
     with SignInCluster(provider=False) as lab:  # which the examples with "oauth" presuppose

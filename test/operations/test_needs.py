@@ -139,10 +139,10 @@ def test_previous_release():
         old, new = lab.nodes
         old.release = previous_release()
         lab.serve()
-        expected = {("wiki.token",): [old, new], ("no such program",): [new]}
+        expected = {("wiki.token",): [old, new], ("no such program",): [old, new]}
         wait_rejection(lab, new, servers, expected)
         lab.install(old, "runtime", "wiki.token")
-        wait_rejection(lab, old, servers, {("wiki.token",): [new]})
+        wait_rejection(lab, old, servers, {words: [new] for words in expected})
         lab.install(new, "runtime", "wiki.token")
         assert "applied" in lab.apply(old, servers)
 

@@ -216,7 +216,7 @@ def test_rollback_during_outage():
 def test_alternating_releases():
     """logs that both releases have written to are not mistaken for damaged ones"""
     previous = previous_release()
-    with Cluster(mode="loopback", ERLMCP_STATE_VERSION_MAX="3") as c:
+    with Cluster(mode="loopback", ERLMCP_STATE_VERSION_MAX="4") as c:
         current = c.node(1).release
         for value, release in enumerate((previous, current, previous, current)):
             c.wait_put(1, value)

@@ -144,9 +144,9 @@ def test_account_page_marks_suspended_keys():
 
 
 def test_previous_release_accepts_no_suspended_key():
-    """a cluster that is held at state version 3 can be downgraded without reviving a key or its login"""
+    """a cluster that is held at state version 4 can be downgraded without reviving a key or its login"""
     with SignInCluster(2, provider=False) as lab:
-        lab.settings["ERLMCP_STATE_VERSION_MAX"] = "3"
+        lab.settings["ERLMCP_STATE_VERSION_MAX"] = "4"
         node = lab.serve().nodes[0]
         ann, bob = (team.create_key(node, user) for user in ("ann", "bob"))
         client = Client(lab, "bob", key=bob).redeem()
