@@ -72,7 +72,7 @@ static void check_rules(json_t *list, const struct node_config *config, const ch
 {
 	const struct config_problems problems = {list, "mcp_rules_file", label,
 	                                         "see doc/guides/access-control.md"};
-	json_auto_t *rules = trimmed_rules(parts[REVISION_RULES], NULL);
+	json_auto_t *rules = trimmed_rules(parts[REVISION_RULES]);
 	const char *sign_in_error =
 	    revision_check_sign_in(rules, config_get_text(config, "oidc_issuer")[0] != '\0' &&
 	                                      config_get_text(config, "oidc_allow")[0] == '\0');

@@ -320,7 +320,7 @@ static bool compute_digest(struct access_rules *rules)
 /* The result must not be used if there are errors. */
 static struct access_rules *parse_file(json_t *written, struct error_list *errors)
 {
-	json_auto_t *file = trimmed_rules(written, NULL);
+	json_auto_t *file = trimmed_rules(written);
 	const json_t *list = json_object_get(file, "rules");
 	const size_t n = json_array_size(list) <= ACCESS_RULES_MAX ? json_array_size(list) : 0;
 	struct access_rules *rules = xcalloc(1, size_with_rules(n));

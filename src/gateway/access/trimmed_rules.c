@@ -4,32 +4,18 @@
 
 #include "lib/base/patterns.h"
 
-static void trim_list(json_t *list, json_t *changed)
-{
-	json_auto_t *before = changed != NULL ? json_copy(list) : NULL;
-	json_t *name;
-	size_t i;
-
-	if (!patterns_trim(list))
-		return;
-	json_array_foreach (before, i, name) {
-		if (json_equal(name, json_array_get(list, i)) != 1)
-			(void)json_array_append(changed, name);
-	}
-}
-
 /* Every array in a rule is a list of names or patterns. */
-static void trim_rule(json_t *rule, json_t *changed)
+static void trim_rule(json_t *rule)
 {
 	const char *key;
 	json_t *value;
 
 	json_object_foreach (rule, key, value)
-		trim_list(value, changed);
+		(void)patterns_trim(value);
 }
 
 /* Return a new object in place of the top-level "groups". */
-static json_t *trim_groups(json_t *groups, json_t *changed)
+static json_t *trim_groups(json_t *groups)
 {
 	json_t *trimmed = json_object();
 	const char *name;
@@ -39,9 +25,7 @@ static json_t *trim_groups(json_t *groups, json_t *changed)
 		json_auto_t *clean = pattern_trim(name);
 		json_t *earlier = json_object_get(trimmed, json_string_value(clean));
 
-		if (changed != NULL && strcmp(name, json_string_value(clean)) != 0)
-			(void)json_array_append_new(changed, json_string(name));
-		trim_list(members, changed);
+		(void)patterns_trim(members);
 		/* Of two values, an invalid one is kept, so that it is reported. */
 		if (json_is_array(earlier) && json_is_array(members))
 			(void)json_array_extend(earlier, members);
@@ -52,12 +36,12 @@ static json_t *trim_groups(json_t *groups, json_t *changed)
 }
 
 /* The items have the form KIND:NAME. */
-static void trim_sign_in(json_t *list, json_t *changed)
+static void trim_sign_in(json_t *list)
 {
 	json_t *item;
 	size_t i;
 
-	trim_list(list, changed);
+	(void)patterns_trim(list);
 	json_array_foreach (list, i, item) {
 		const char *text = json_string_value(item);
 		const char *colon = text == NULL ? NULL : strchr(text, ':');
@@ -66,15 +50,13 @@ static void trim_sign_in(json_t *list, json_t *changed)
 		if (colon == NULL || strlen(text) != json_string_length(item))
 			continue;
 		name = pattern_trim(colon + 1);
-		if (changed != NULL && strcmp(colon + 1, json_string_value(name)) != 0)
-			(void)json_array_append(changed, item);
 		(void)json_array_set_new(
 		    list, i,
 		    json_sprintf("%.*s:%s", (int)(colon - text), text, json_string_value(name)));
 	}
 }
 
-json_t *trimmed_rules(json_t *document, json_t *changed)
+json_t *trimmed_rules(json_t *document)
 {
 	json_auto_t *copy = json_deep_copy(document);
 	json_t *groups = json_object_get(copy, "groups");
@@ -82,9 +64,9 @@ json_t *trimmed_rules(json_t *document, json_t *changed)
 	size_t i;
 
 	json_array_foreach (json_object_get(copy, "rules"), i, rule)
-		trim_rule(rule, changed);
+		trim_rule(rule);
 	if (json_is_object(groups))
-		(void)json_object_set_new(copy, "groups", trim_groups(groups, changed));
-	trim_sign_in(json_object_get(copy, "signIn"), changed);
+		(void)json_object_set_new(copy, "groups", trim_groups(groups));
+	trim_sign_in(json_object_get(copy, "signIn"));
 	return json_incref(json_equal(copy, document) == 1 ? document : copy);
 }

@@ -6,7 +6,7 @@
 
 /* Return a new reference to document itself if it has no such spaces, and otherwise to a copy
  * without them. Groups whose names then coincide are merged. The document need not be valid, and
- * may be NULL. Unless changed is NULL, the names that had spaces are appended to that array. */
-json_t *trimmed_rules(json_t *document, json_t *changed);
+ * may be NULL. */
+json_t *trimmed_rules(json_t *document);
 
 #endif

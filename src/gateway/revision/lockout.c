@@ -74,7 +74,7 @@ static bool grants_anything(const json_t *rule, const json_t *servers)
 static json_t *pack_configuration(json_t *const parts[REVISION_PARTS])
 {
 	return json_pack("{s:o, s:o*}", "servers", revision_server_names(parts[REVISION_SERVERS]),
-	                 "rules", trimmed_rules(parts[REVISION_RULES], NULL));
+	                 "rules", trimmed_rules(parts[REVISION_RULES]));
 }
 
 static void open_policy(struct policy *policy, const json_t *configuration,

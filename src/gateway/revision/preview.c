@@ -264,7 +264,7 @@ static void copy_rules(struct configuration *config, const json_t *rules)
 	char error[ACCESS_ERROR_MAX];
 
 	if (json_is_null(copy) || access_rules_parse(copy, &config->rules, error) == ST_OK)
-		config->document = trimmed_rules(copy, NULL);
+		config->document = trimmed_rules(copy);
 }
 
 struct revision_preview *revision_preview_new(struct gateway *gw,
