@@ -12,7 +12,7 @@ struct cached_selection {
 	struct cached_selection *next;
 	struct access_rules *rules; /* owned */
 	size_t key_len;
-	uint8_t key[];
+	uint8_t key[] __attribute__((counted_by(key_len)));
 };
 
 void selection_cache_clear(struct selection_cache *cache)

@@ -22,7 +22,7 @@ struct outgoing {
 	uint64_t process;
 	size_t len;
 	uint8_t group;
-	uint8_t bytes[];
+	uint8_t bytes[] __attribute__((counted_by(len)));
 };
 
 static bool enqueue(struct backlog *backlog, uint64_t process, struct bytes_view header,

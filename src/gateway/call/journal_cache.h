@@ -11,7 +11,7 @@ struct journal_entry {
 	uint64_t event;        /* event number in the journal stream */
 	uint32_t input_number; /* for input requests and responses: request number, from 1 */
 	size_t len;
-	uint8_t text[];
+	uint8_t text[] __attribute__((counted_by(len)));
 };
 
 /* Free this node's in-memory copies of the call's journal events. The replicated journal is not

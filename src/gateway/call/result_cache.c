@@ -18,7 +18,7 @@ struct cached_result {
 	uint8_t group;
 	int64_t stored_us;
 	size_t len;
-	uint8_t response[];
+	uint8_t response[] __attribute__((counted_by(len)));
 };
 
 static size_t charge_for(size_t len)

@@ -29,7 +29,7 @@ struct query_reply {
 	uint64_t id; /* of the query */
 	enum status st;
 	size_t len;
-	uint8_t body[];
+	uint8_t body[] __attribute__((counted_by(len)));
 };
 
 /* --- The node's loop ------------------------------------------------------------------------- */

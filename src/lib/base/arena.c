@@ -12,7 +12,7 @@ struct arena_block {
 	struct arena_block *next;
 	size_t len;
 	size_t cap;
-	alignas(max_align_t) char bytes[];
+	alignas(max_align_t) char bytes[] __attribute__((counted_by(cap)));
 };
 
 void arena_init(struct arena *a, size_t max)

@@ -11,7 +11,7 @@
 struct write_item {
 	struct queue link;
 	size_t len;
-	alignas(max_align_t) unsigned char bytes[];
+	alignas(max_align_t) unsigned char bytes[] __attribute__((counted_by(len)));
 };
 
 struct async_writer {

@@ -202,10 +202,10 @@ struct inflight_entry {
 	raft_term term;
 	size_t size; /* entry size in bytes */
 	int64_t submitted_us;
-	bool grouped;     /* group commit was active for this entry */
-	size_t n;         /* number of commands */
-	size_t n_awaited; /* those that were not deferred */
-	uint64_t tags[];  /* proposal tag of each command, in order */
+	bool grouped;                                   /* group commit was active for this entry */
+	size_t n;                                       /* number of commands */
+	size_t n_awaited;                               /* those that were not deferred */
+	uint64_t tags[] __attribute__((counted_by(n))); /* proposal tag of each command, in order */
 };
 
 /* The outcome of a proposal, queued for delivery after libraft returns. */

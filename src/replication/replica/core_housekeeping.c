@@ -42,7 +42,7 @@ static void background_job_done(void *arg, enum status st, const uint8_t *result
 struct touch_batch {
 	struct core *core;
 	size_t n;
-	struct session_id ids[];
+	struct session_id ids[] __attribute__((counted_by(n)));
 };
 
 /* If the touch command may have failed, queue its IDs again. Fill at most half a batch, because a

@@ -23,7 +23,7 @@ struct multipart {
 	enum store_result result;
 	struct part window[MULTIPART_IN_FLIGHT_MAX];
 	size_t len;
-	uint8_t data[];
+	uint8_t data[] __attribute__((counted_by(len)));
 };
 
 enum status multipart_new(const struct session_id *upload_id, struct bytes_view data,

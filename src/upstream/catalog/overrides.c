@@ -119,7 +119,7 @@ struct cached_overrides {
 	size_t bytes;                   /* footprint of all of this */
 	int64_t used_ms;
 	size_t len;
-	uint8_t text[];
+	uint8_t text[] __attribute__((counted_by(len)));
 };
 
 void override_cache_clear(struct cached_overrides **cache)
