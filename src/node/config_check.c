@@ -5,6 +5,7 @@
 
 #include "config/config.h"
 #include "config/drop_ins.h"
+#include "config/settings.h"
 #include "config/weak_cookie.h"
 #include "gateway/revision/checks.h"
 #include "lib/base/alloc.h"
@@ -21,6 +22,8 @@
 #include "node/identity_file.h"
 #include "node/sandbox_options.h"
 #include "node/watch/tls_watch.h"
+#include "replication/cluster/cluster.h"
+#include "replication/cluster/start_rules.h"
 #include "upstream/check.h"
 #include "upstream/config/pins.h"
 #include "upstream/document.h"
@@ -137,7 +140,6 @@ static void check_quorum_size(json_t *list, const struct node_config *values)
 		config_problems_add(&p, PROBLEM_WARNING, 0, message);
 }
 
-/* Leases rely on a limit that is fixed at bootstrap, so a member that exceeds it does not start. */
 static void check_election_limit(json_t *list, const struct config *c)
 {
 	const struct config_problems p = {
@@ -147,10 +149,12 @@ static void check_election_limit(json_t *list, const struct config *c)
 	        "lower election_max_ms, or the setting that `erlmcp config` derives it from"};
 	char message[CONFIG_MESSAGE_MAX];
 	struct parse_error fault;
+	struct cluster_config cluster;
 	struct identity id;
 
-	if (identity_load(c->values.data_dir, &id, &fault) != ST_OK || id.state == IDENTITY_EMPTY ||
-	    c->values.election_max_ms * 2 <= id.promise_max_ms)
+	config_to_cluster_config(&c->values, &cluster);
+	if (identity_load(c->values.data_dir, &id, &fault) != ST_OK ||
+	    start_allows_promise(&id, cluster.promise_max_us))
 		return;
 	(void)snprintf(
 	    message, sizeof message,

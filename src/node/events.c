@@ -9,6 +9,7 @@
 #include "lib/base/array.h"
 #include "node/metrics/node_metrics.h"
 #include "node/node_internal.h"
+#include "node/start_check.h"
 #include "node/status/explain.h"
 #include "node/status/explain_json.h"
 
@@ -268,23 +269,12 @@ static void on_fatal(struct node *n, const struct core_event *ev)
 
 void node_log_unsupported_version(struct node *n)
 {
-	const struct store *s = core_store(n->core);
-	const uint32_t max_version = store_max_version(s);
+	const uint32_t version = store_unsupported_version(core_store(n->core));
+	AUTO_ERROR error = {0};
 
-	if (state_version_is_too_old(store_unsupported_version(s))) {
-		log_line(n->log, LOG_ERROR,
-		         "REFUSED: the data in %s has state version %u, which is too old for this "
-		         "release: first " STATE_VERSION_TOO_OLD_FIX ". The data is intact",
-		         n->config->data_dir, store_unsupported_version(s));
-		return;
-	}
-	log_line(n->log, LOG_ERROR,
-	         "REFUSED: the cluster state has version %u, but %s supports only up to %u. %s. "
-	         "Nothing was changed",
-	         store_unsupported_version(s), n->config->node_name, max_version,
-	         max_version < state_version_newest
-	             ? "Remove ERLMCP_STATE_VERSION_MAX (state_version_max) and restart the node"
-	             : "Install the same release as the other members and restart the node");
+	if (start_check_state_version(n->config, version, &error) != ST_OK)
+		log_line(n->log, LOG_ERROR, "REFUSED: %s. %s. Nothing was changed", error.message,
+		         error.fix);
 }
 
 static void on_unsupported_version(struct node *n, const struct core_event *ev)

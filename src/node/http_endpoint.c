@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "gateway/gateway.h"
-#include "lib/net/socket.h"
 #include "lib/os/host_limits.h"
 #include "lib/os/path_io.h"
 #include "lib/os/public_log.h"
@@ -13,6 +12,7 @@
 #include "node/node_internal.h"
 #include "node/sandbox_cluster.h"
 #include "node/sandbox_options.h"
+#include "node/start_check.h"
 #include "node/status/service_view.h"
 #include "node/thread_requests.h"
 #include "upstream/upstream.h"
@@ -106,17 +106,11 @@ void node_close_mcp(struct node *n)
 /* Log why the HTTP port could not be opened. Returns true if the node can run without it. */
 static bool report_listen_failure(struct node *n, enum status st)
 {
-	const struct node_config *c = n->config;
-	const bool tolerated = st == ST_EXISTS && !n->http_required;
+	AUTO_ERROR error = {0};
+	const bool tolerated = start_check_tolerates_port(n->config, n->http_required, st, &error);
 
-	log_line(n->log, tolerated ? LOG_WARNING : LOG_ERROR,
-	         "Cannot listen for MCP and HTTP on %s, port %u: %s. %s%s",
-	         c->http_interface[0] == '\0' ? "all addresses" : c->http_interface, c->http_port,
-	         net_socket_listen_error(st),
-	         tolerated ? "Continuing without MCP, metrics and health checks. " : "",
-	         st == ST_EXISTS ? "Stop the process that uses the port (`ss -ltnp`), or choose "
-	                           "another with --port or ERLMCP_HTTP_PORT"
-	                         : "Correct http_interface or http_port");
+	log_line(n->log, tolerated ? LOG_WARNING : LOG_ERROR, "%s. %s%s", error.message,
+	         tolerated ? "Continuing without MCP, metrics and health checks. " : "", error.fix);
 	return tolerated;
 }
 

@@ -3,8 +3,6 @@
  * The startup order is: data directory and lock, identity (whose boot counter is incremented before
  * anything else), storage, replica, network, control socket. Shutdown runs in reverse order and is
  * asynchronous where libuv requires it; see node_stop() in stop.c. */
-#include <ctype.h>
-#include <dirent.h>
 #include <errno.h>
 #include <malloc.h>
 #include <signal.h>
@@ -35,6 +33,7 @@
 #include "node/offline_recovery.h"
 #include "node/sandbox_cluster.h"
 #include "node/sandbox_options.h"
+#include "node/start_check.h"
 #include "replication/consensus/heap.h"
 #include "replication/replica/core_clock.h"
 #include "upstream/process/cgroup_tree.h"
@@ -195,69 +194,22 @@ static bool make_directory(struct node *n, const char *path)
 	return false;
 }
 
-/* Return true if dir contains Raft metadata, segment or snapshot files. */
-static bool contains_raft_log(const char *dir)
-{
-	const struct dirent *entry;
-	bool found = false;
-	DIR *d = opendir(dir);
-
-	if (d == NULL)
-		return false;
-	while (!found && (entry = readdir(d)) != NULL)
-		found = strncmp(entry->d_name, "metadata", 8) == 0 ||
-		        strncmp(entry->d_name, "open-", 5) == 0 ||
-		        strncmp(entry->d_name, "snapshot-", 9) == 0 ||
-		        isdigit((unsigned char)entry->d_name[0]);
-	(void)closedir(d);
-	return found;
-}
-
-/* Log an error and return false if a Raft log exists without an identity. A log from another
- * incarnation could conflict with the cluster's entries at the same indexes. */
-static bool check_log_ownership(struct node *n, const char *raft_dir, const struct identity *id)
-{
-	if (id->state != IDENTITY_EMPTY || !contains_raft_log(raft_dir))
-		return true;
-	log_line(n->log, LOG_ERROR,
-	         "%s contains a Raft log, but %s/identity is missing or blank. Restore it, or move "
-	         "all of the data directory except homes aside to rejoin as a new member",
-	         raft_dir, n->config->data_dir);
-	return false;
-}
-
 /* Load or create the identity, increment its boot counter and persist it. A peer that has seen a
  * higher counter can then detect a stale copy of the data directory. Logs the error and returns
  * false on failure. */
-static bool load_identity(struct node *n, const char *raft_dir, struct identity *id)
+static bool load_identity(struct node *n, struct identity *id)
 {
-	struct parse_error fault;
-	enum status st = identity_load(n->config->data_dir, id, &fault);
+	AUTO_ERROR error = {0};
+	enum status st = start_check_identity(n->config->data_dir, id, &error);
 
-	if (st == ST_NOT_FOUND) {
-		memset(id, 0, sizeof *id);
-		id->raft_id = node_random(NULL) | 1;
-		id->promise_max_ms = n->config->election_max_ms * 2;
-	} else if (st == ST_UNSUPPORTED) {
-		log_line(n->log, LOG_ERROR,
-		         "cannot use data directory %s: %s. Run the release that wrote it, or "
-		         "start with an empty data directory",
-		         n->config->data_dir, fault.reason);
-		return false;
-	} else if (st == ST_IO) {
-		log_line(n->log, LOG_ERROR, "%s/identity: %s (%s). Keep the data directory. %s",
-		         n->config->data_dir, strerror(errno), fault.reason,
-		         identity_read_remedy(errno));
-		return false;
-	} else if (st != ST_OK) {
-		log_line(n->log, LOG_ERROR,
-		         "%s/identity: %s (%s). Restore it, or move all of the data "
-		         "directory except homes aside to rejoin as a new member",
-		         n->config->data_dir, status_text(st), fault.reason);
+	if (st != ST_OK) {
+		log_line(n->log, LOG_ERROR, "%s. %s", error.message, error.fix);
 		return false;
 	}
-	if (!check_log_ownership(n, raft_dir, id))
-		return false;
+	if (id->raft_id == 0) {
+		id->raft_id = node_random(NULL) | 1;
+		id->promise_max_ms = n->config->election_max_ms * 2;
+	}
 	id->boot++;
 	st = identity_file_init(&n->identity, n->config->data_dir);
 	if (st == ST_OK)
@@ -323,7 +275,7 @@ static bool open_replica(struct node *n)
 	const char *reason;
 
 	(void)snprintf(raft_dir, sizeof raft_dir, "%s/raft", n->config->data_dir);
-	if (!make_directory(n, raft_dir) || !load_identity(n, raft_dir, &id))
+	if (!make_directory(n, raft_dir) || !load_identity(n, &id))
 		return false;
 	if (storage_open(loop_uv(n->loop), raft_dir, &n->storage, &reason) != ST_OK) {
 		log_line(n->log, LOG_ERROR, "Cannot open the Raft log directory %s: %s", raft_dir,
@@ -375,7 +327,7 @@ static bool start_replica(struct node *n)
 	bool had_log;
 
 	(void)snprintf(raft_dir, sizeof raft_dir, "%s/raft", n->config->data_dir);
-	had_log = contains_raft_log(raft_dir);
+	had_log = start_check_has_log(raft_dir);
 	st = loading_run(n, &reason);
 	if (st == ST_OK) {
 		clear_lost_disk_marker(n, core_identity(n->core));

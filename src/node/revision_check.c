@@ -42,7 +42,7 @@ static const char *fetch_export(const char *data_dir, struct buf *ret)
 }
 
 static const char *fetch_revision(const struct node_config *config, uint64_t *ret_number,
-                                  uint32_t *ret_state_version, json_t *ret_parts[REVISION_PARTS])
+                                  json_t *ret_parts[REVISION_PARTS])
 {
 	AUTO_BUF exported = buf_with_limit(SIZE_MAX);
 	const char *cause = fetch_export(config->data_dir, &exported);
@@ -52,7 +52,6 @@ static const char *fetch_revision(const struct node_config *config, uint64_t *re
 
 	if (cause != NULL)
 		return cause;
-	*ret_state_version = revision_exported_state_version(buf_view(&exported));
 	st =
 	    key_file_read(config_get_text(config, "secrets_key_file"), &key_text, &keyring, &cause);
 	st = revision_import(buf_view(&exported), st == ST_OK ? &keyring : NULL, ret_number,
@@ -61,6 +60,15 @@ static const char *fetch_revision(const struct node_config *config, uint64_t *re
 	if (st == ST_UNSUPPORTED)
 		return "its key is not in secrets_key_file";
 	return st == ST_OK ? NULL : status_text(st);
+}
+
+uint32_t revision_check_state_version(const struct node_config *config)
+{
+	AUTO_BUF exported = buf_with_limit(SIZE_MAX);
+
+	if (fetch_export(config->data_dir, &exported) != NULL)
+		return STATE_VERSION_NONE;
+	return revision_exported_state_version(buf_view(&exported));
 }
 
 /* --- Checking -------------------------------------------------------------------------------- */
@@ -116,14 +124,6 @@ static void warn_about_commas(json_t *list, const char *label, json_t *rules)
 		config_problems_add_error(&problems, PROBLEM_WARNING, &errors.items[i]);
 }
 
-static void report_too_old(json_t *list, const char *message)
-{
-	const struct config_problems problems = {.list = list,
-	                                         .suggestion = STATE_VERSION_TOO_OLD_FIX};
-
-	config_problems_add(&problems, PROBLEM_ERROR, 0, message);
-}
-
 /* A stopped node has nothing in force. Beside a running one, the check must not pass unmade. */
 static enum config_problem_kind severity_of_unchecked(const struct node_config *config)
 {
@@ -140,13 +140,10 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 	    .list = list, .suggestion = "run this command on a running member, as the node's user"};
 	json_t *parts[REVISION_PARTS] = {NULL, NULL};
 	uint64_t number = 0;
-	uint32_t state_version = STATE_VERSION_NONE;
-	const char *cause = fetch_revision(config, &number, &state_version, parts);
+	const char *cause = fetch_revision(config, &number, parts);
 	const bool servers_differ = !json_equal(parts[REVISION_SERVERS], files[REVISION_SERVERS]);
 	char text[CONFIG_MESSAGE_MAX];
 
-	if (state_version_is_too_old(state_version))
-		report_too_old(list, "the cluster's state version is too old for this release");
 	if (cause != NULL) {
 		(void)snprintf(text, sizeof text, "cannot check the revision in force: %s", cause);
 		config_problems_add(&problems, severity_of_unchecked(config), 0, text);
@@ -172,10 +169,9 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 void revision_check_applied_servers(json_t *list, const struct node_config *config)
 {
 	json_t *parts[REVISION_PARTS] = {NULL, NULL};
-	uint32_t state_version = STATE_VERSION_NONE;
 	uint64_t number = 0;
 
-	if (fetch_revision(config, &number, &state_version, parts) == NULL &&
+	if (fetch_revision(config, &number, parts) == NULL &&
 	    json_is_object(parts[REVISION_SERVERS]))
 		config_check_servers(list, config, parts[REVISION_SERVERS], "the revision in force",
 		                     false);

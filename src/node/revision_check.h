@@ -15,6 +15,10 @@ struct node_config;
  */
 uint64_t revision_check_node(json_t *list, const struct node_config *config, bool online);
 
+/* Return the state version that the local node has applied, which it knows even without a quorum,
+ * or STATE_VERSION_NONE if it does not tell. Blocks. */
+uint32_t revision_check_state_version(const struct node_config *config);
+
 /* Add the problems that the servers of the local node's revision have in this process's
  * environment, without contacting them. Adds nothing if no revision can be read. Blocks. */
 void revision_check_applied_servers(json_t *list, const struct node_config *config);

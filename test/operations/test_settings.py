@@ -5,11 +5,12 @@ import json
 import os
 import pathlib
 import re
+import socket
 import subprocess
 
 import pytest
 from host import previous_release
-from lab import COOKIE, TOP, Lab, wait_until
+from lab import COOKIE, HTTP_PORT, TOP, Lab, wait_until
 
 KEYS = {"ERLMCP_MCP_API_KEYS": "true"}
 DIFFERENT = "settings differ from the running node's: "
@@ -362,6 +363,54 @@ def test_restart_validates_first(host):
             host.write(**settings)
             assert "keeps running" in host.run("erlmcp --dir node restart", 78).stderr
             assert host.run("erlmcp --dir node pid").stdout == pid
+
+
+def test_start_is_predicted(host):
+    """validate and restart refuse what the node's data or its host would refuse, with the words of its start"""
+    node = host.lab.nodes[0]
+    address = host.lab.fabric.address(node.host)
+    renamed = {"ERLMCP_NODE_NAME": f"other@{address}", "ERLMCP_SEED_NODES": f"other@{address}"}
+    identity = host.top / "node/data/identity"
+
+    def check_refused(cause):
+        assert cause in host.run("erlmcp --dir node validate", 78).stdout
+        assert cause in host.run("erlmcp --dir node restart", 78).stderr
+        assert host.run("erlmcp --dir node pid").stdout == pid
+
+    with host.started(), socket.create_server((address, 0)) as taken:
+        wait_until(lambda: host.run("erlmcp --dir node status", None).returncode == 0, 60)
+        pid = host.run("erlmcp --dir node pid").stdout
+        causes = {
+            "supports only up to 4": {"ERLMCP_STATE_VERSION_MAX": "4"},
+            f"the data belongs to node '{node.name}'": renamed,
+            "not an address of this host": {"ERLMCP_HTTP_INTERFACE": "192.0.2.1"},
+            "address already in use": {"ERLMCP_HTTP_PORT": taken.getsockname()[1]},
+        }
+        for cause, settings in causes.items():
+            host.write(**settings)
+            check_refused(cause)
+
+        host.write(ERLMCP_HTTP_PORT=HTTP_PORT)  # which the node itself occupies
+        host.run("erlmcp --dir node validate")
+        host.write()
+        intact = identity.read_bytes()
+        identity.write_bytes(intact[:-1])
+        check_refused("except homes aside")
+        identity.unlink()
+        check_refused("identity is missing")
+        identity.write_bytes(intact)
+
+        restart = host.lab.program("erlmcp"), "--dir", host.top / "node", "restart"
+        done = subprocess.run(
+            ["prlimit", "--nofile=100", *restart], capture_output=True, text=True, check=False
+        )
+        assert done.returncode == 78
+        assert "open file limit is 100" in done.stderr
+
+        host.run("erlmcp --dir node stop")
+        for cause, settings in causes.items():
+            host.write(**settings)
+            assert cause in host.run("erlmcp --dir node start", None).stderr
 
 
 def test_advice_about_the_quorum_size(host):

@@ -30,6 +30,7 @@
 #include "node/cli/status.h"
 #include "node/feature/debugging/commands.h"
 #include "node/node.h"
+#include "node/start_check.h"
 
 /* Files in the data directory. The header of the first is the node's working directory. */
 #define OPTIONS_FILE "start-options"
@@ -59,12 +60,10 @@ static void log_diagnostics(const struct config *config, struct log *log)
 static bool raise_fd_limit(const struct node_config *v, struct log *log)
 {
 	const unsigned n = listener_raise_fd_limit();
+	AUTO_ERROR error = {0};
 
-	if (n < LISTENER_FDS_MIN)
-		log_line(log, LOG_ERROR,
-		         "The open file limit is %u, but a node needs %d: raise the hard limit "
-		         "(ulimit -Hn, LimitNOFILE)",
-		         n, LISTENER_FDS_MIN);
+	if (start_check_fd_limit(n, &error) != ST_OK)
+		log_line(log, LOG_ERROR, "%s: %s", error.message, error.fix);
 	else if (n < LISTENER_FDS_WARN)
 		log_line(log, LOG_WARNING,
 		         "The open file limit is %u, which allows only %u HTTP connections instead "
@@ -72,7 +71,7 @@ static bool raise_fd_limit(const struct node_config *v, struct log *log)
 		         n,
 		         listener_http_conn_limit(v->http_max_connections + HTTP_EVICTABLE_SLOTS),
 		         v->http_max_connections + HTTP_EVICTABLE_SLOTS);
-	return n >= LISTENER_FDS_MIN;
+	return error.code == ST_OK;
 }
 
 int run_node(struct cli *c, bool detached)

@@ -7,11 +7,13 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
+#include "node/cli/arguments.h"
 #include "node/cli/cli.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/start_settings.h"
 #include "node/config_check.h"
 #include "node/revision_check.h"
+#include "node/start_check.h"
 
 enum { CHECK_TIMEOUT_MS = 10000 };
 
@@ -75,7 +77,7 @@ static void write_problems(void *arg, int fd)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	json_auto_t *problems = NULL;
-	struct config *config = arg;
+	struct config *config = &((struct cli *)arg)->config;
 
 	config->n_diagnostics = 0;
 	config->n_dropped = 0;
@@ -92,9 +94,9 @@ static void write_revision_problems(void *arg, int fd)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	json_auto_t *problems = json_array();
-	const struct config *config = arg;
+	const struct cli *c = arg;
 
-	revision_check_applied_servers(problems, &config->values);
+	revision_check_applied_servers(problems, &c->config.values);
 	for (size_t i = json_array_size(problems); i-- > 0;) {
 		const json_t *problem = json_array_get(problems, i);
 
@@ -117,16 +119,16 @@ static bool prevents_restart(const json_t *problem)
 	return config_problem_is_error(problem);
 }
 
-static void write_restart_errors(void *config, int fd)
+static void write_restart_errors(void *arg, int fd)
 {
-	json_auto_t *problems = config_check(config, false);
+	const struct cli *c = arg;
+	json_auto_t *problems = config_check(&c->config, false);
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	json_auto_t *errors = json_array();
 	json_t *problem;
 	size_t i;
 
-	if (problems == NULL)
-		buf_printf(&text, "error: cannot check the configuration\n");
+	start_check_running_node(problems, c, NEXT_START_HERE);
 	json_array_foreach (problems, i, problem) {
 		if (prevents_restart(problem))
 			(void)json_array_append(errors, problem);
@@ -143,7 +145,7 @@ static int print_check(struct cli *c, void (*check)(void *arg, int fd))
 	int code = CLI_OK;
 
 	(void)fflush(stdout);
-	if (!fork_task_run(&task, check, &c->config, CHECK_TIMEOUT_MS)) {
+	if (!fork_task_run(&task, check, c, CHECK_TIMEOUT_MS)) {
 		(void)fprintf(stderr, "erlmcp: the check of the configuration did not finish; run "
 		                      "`erlmcp validate`\n");
 		code = CLI_FAILED;
@@ -189,10 +191,10 @@ static void drop_problems_of_host(json_t *problems)
 	}
 }
 
-int run_validate(struct cli *c, int argc, char **argv)
+int run_validate(struct cli *c, int, char **)
 {
 	const bool loaded = cli_load_config(c, CLI_LOAD_OFFLINE) == CLI_OK || c->config.bad_options;
-	const bool online = cli_has_flag(argc, argv, "--online");
+	const bool online = cli_flag_is_set(c, "--online");
 	json_auto_t *problems = NULL;
 	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 	uint64_t revision = 0;
@@ -204,10 +206,12 @@ int run_validate(struct cli *c, int argc, char **argv)
 	problems = loaded ? config_check(&c->config, online) : NULL;
 	if (problems != NULL)
 		revision = revision_check_node(problems, &c->config.values, online);
-	if (cli_has_flag(argc, argv, "--elsewhere"))
+	if (cli_flag_is_set(c, "--elsewhere"))
 		drop_problems_of_host(problems);
+	else if (problems != NULL)
+		start_check_running_node(problems, c, NEXT_START_ELSEWHERE);
 	code = count_errors(problems) == 0 ? CLI_OK : CLI_CONFIG;
-	if (cli_has_flag(argc, argv, "--json")) {
+	if (cli_flag_is_set(c, "--json")) {
 		json_write_line(&b, json_pack("{s:i, s:b, s:O?}", "version", 1, "valid",
 		                              code == CLI_OK, "problems", problems));
 	} else {

@@ -302,6 +302,20 @@ json_t *start_settings_diagnose(const struct cli *c)
 
 /* --- Restarting ------------------------------------------------------------------------------ */
 
+bool start_settings_is_changed(const struct cli *c, const char *name)
+{
+	json_auto_t *own = make_record(c);
+	json_auto_t *record = NULL;
+	const json_t *started;
+	pid_t pid;
+
+	if (lockfile_holder(c->config.values.data_dir, &pid) == ST_OK)
+		record = read_record(c, pid);
+	started = json_object_get(json_object_get(record, "settings"), name);
+	return started != NULL &&
+	       setting_differs(started, json_object_get(json_object_get(own, "settings"), name));
+}
+
 /* Return true if a setting differs because its source is missing, rather than by intent. */
 static bool is_dropped(const json_t *started, const json_t *current, bool same_files)
 {

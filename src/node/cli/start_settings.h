@@ -27,6 +27,9 @@ void start_settings_warn(const struct cli *c);
  * NULL if they are unknown. */
 json_t *start_settings_diagnose(const struct cli *c);
 
+/* Return whether the running node is known to have another value of a setting. Blocks. */
+bool start_settings_is_changed(const struct cli *c, const char *name);
+
 /* Name the settings that a restart would change on stderr. Returns false after printing an error if
  * it would lose one that the caller has neither replaced nor deleted from the node's files, or if
  * there is no node to restart, or no record of a running one. */

@@ -27,6 +27,7 @@
 #include "replication/cluster/rounds.h"
 #include "replication/cluster/slow_disk.h"
 #include "replication/cluster/stalled_disk.h"
+#include "replication/cluster/start_rules.h"
 #include "replication/cluster/view.h"
 #include "replication/cluster/vote_delay.h"
 #include "replication/cluster/wire.h"
@@ -68,8 +69,7 @@ static const char *validate_config(const struct cluster_config *config, const st
 		return "the maximum lease promise must exceed the lease guard";
 	if (id->raft_id == 0 || (id->state == IDENTITY_EMPTY) != (id->cluster_id == 0))
 		return "the stored node identity is inconsistent";
-	if (id->state != IDENTITY_EMPTY &&
-	    config->promise_max_us > (int64_t)id->promise_max_ms * 1000)
+	if (!start_allows_promise(id, config->promise_max_us))
 		return "election timeouts exceed the limit set when this cluster was bootstrapped: "
 		       "lower election_ms and election_max_ms, or the setting that they are "
 		       "derived from";

@@ -1,3 +1,4 @@
+#include "replication/cluster/start_rules.h"
 #include "replication/cluster/vote_delay.h"
 #include "replication/replica/core_internal.h"
 
@@ -164,22 +165,18 @@ static void on_consensus_anomaly(void *arg, const char *text)
 	on_consensus_trace(arg, 2, text);
 }
 
-/* Verify that the data directory belongs to this node's name. Otherwise the node would impersonate
- * another member. */
 static enum status check_node_name(struct core *c, const char **reason)
 {
 	size_t i;
 
 	core_refresh_view(c);
 	for (i = 0; i < c->view.n_members; i++) {
-		if (c->view.members[i].id != c->view.self_id ||
-		    strcmp(c->view.members[i].name, c->config.cluster.self) == 0)
+		if (c->view.members[i].id != c->view.self_id)
 			continue;
 		buf_reset(&c->event_text);
-		buf_printf(&c->event_text,
-		           "the data belongs to node '%s', but this node is '%s': use the original "
-		           "node name or another data directory",
-		           c->view.members[i].name, c->config.cluster.self);
+		if (start_allows_name(c->view.members[i].name, c->config.cluster.self,
+		                      &c->event_text))
+			continue;
 		*reason = buf_text(&c->event_text);
 		return ST_INVALID;
 	}
