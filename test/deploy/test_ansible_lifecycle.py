@@ -30,6 +30,8 @@ class Lifecycle(BusyDeployment):
 
         downgrade = "-e", f"erlmcp_package={old_package}"
         assert changes(self.play(*downgrade, fails="erlmcp_allow_downgrade=true")) == 0
+        self.play(*downgrade, "-e", "erlmcp_allow_downgrade=true", fails="has state version")
+        assert set(self.on_all(running)).isdisjoint(before)
 
     def replace_host(self):
         """Follows the guide: direct clients away from the host's HAProxy, and stop its node."""

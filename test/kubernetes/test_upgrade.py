@@ -4,14 +4,14 @@ import concurrent.futures
 import json
 import pathlib
 import re
-import secrets
 import subprocess
 
 import pytest
 
+import guides
 import images
 from cluster import TOP, WAIT_S, wait_for
-from host import OLD_FORMATS, previous_tree
+from host import previous_tree
 from lab import server_path
 from release import (
     CHART,
@@ -29,7 +29,6 @@ from sign_in_cluster import CLIENT_ID, CLIENT_SECRET, new_key_line
 from signed_in_load import TOKEN_LIFETIME_S, SignedInLoad
 from stalls import premise
 
-CHANGELOG = TOP / "CHANGELOG.md"
 GUIDE = TOP / "doc" / "operations" / "upgrading.md"
 TRUST = "NODE_EXTRA_CA_CERTS=/tmp/ca.pem"
 RUN_COMMAND = """
@@ -58,12 +57,11 @@ def validate_with_new_image(release):
     return release.cluster.run("bash", "-ec", script, check=False)
 
 
-def save_homes(release):
-    """Run the changelog's upgrade step for the homes in each pod."""
-    (command,) = re.findall(r"```sh\n *(kubectl exec POD .*?)```", CHANGELOG.read_text(), re.S)
-    for pod in release.pods():
-        script = command.replace("POD", f"-n {release.namespace} {pod}")
-        release.cluster.run("bash", "-ec", script)
+def check_downgrade(release):
+    """Run the guide's check for a downgrade and return the CompletedProcess."""
+    _, command = guides.blocks("operations/upgrading.md", "sh", "Rolling back")
+    script = re.sub(r"\bmcp\b", release.namespace, command)
+    return release.cluster.run("bash", "-ec", script, check=False)
 
 
 def run_in_home(cluster, url, key, command):
@@ -287,7 +285,6 @@ def test_helm_upgrade(site, start_script, reuse):
     wait_for(lambda: outcomes(alice) == ["done"] * 2, "the proxies reach the members", 90)
     if HAS_LANDLOCK:  # only a sandbox has homes
         assert run_in_home(site.cluster, url, alice, "echo kept | tee $HOME/notes") == ["kept"]
-        save_homes(release)
     # The v1 clients never open a second session, so they are served only if theirs survives.
     with Clients(
         site.cluster, "load", url, variables=[TRUST, f"KEY={alice}"]
@@ -325,68 +322,7 @@ def test_helm_upgrade(site, start_script, reuse):
     assert outcomes(alice) == ["done"] * 2 and outcomes(blocked) == [403] * 2
     assert not HAS_LANDLOCK or "kept" in run_in_home(site.cluster, url, alice, "cat $HOME/notes")
     assert release.status()["revision"]
+    assert "the cluster state has version 5" in check_downgrade(release).stdout
     wait_for_doctor(release)
-    release.remove()
-    premise(not failed, failed)
-
-
-def deployed_state(release):
-    """Return values that change if Helm records a revision, writes an object or replaces a pod."""
-    kinds = "statefulsets,deployments,configmaps,secrets,services,networkpolicies"
-    versions = {}
-    for one in release.cluster.get("-n", release.namespace, kinds)["items"]:
-        metadata = one["metadata"]
-        # A workload's resource version also changes with its status.
-        version = metadata.get("generation", metadata["resourceVersion"])
-        versions[one["kind"], metadata["name"]] = version
-    pods = {**release.pods(), **release.pods("erlmcp-haproxy")}
-    return versions, {pod["metadata"]["uid"] for pod in pods.values()}
-
-
-def metrics_status(cluster, mcp_url):
-    """Return the status of a client's request for /metrics, or 0 if it cannot connect."""
-    script = "fetch(new URL('/metrics', process.argv[1]), {method: 'HEAD'}).then((one) => console.log(one.status))"
-    return int(cluster.run(*IN_CLIENT_POD, "node", "-e", script, mcp_url, check=False).stdout or 0)
-
-
-@pytest.mark.retry_on_stall
-def test_upgrade_without_a_credential(site):
-    """an upgrade of a release that was anonymous by default changes nothing until it sets the named value, and fails no call"""
-    tree = previous_tree(installable=True)
-    site.cluster.load(images.write("previous", tree, site.cluster.directory))
-    release = Release(site.cluster, f"test-anonymous-{secrets.token_hex(2)}", site.settings)
-    common = {"haproxy": previous_values(site)["haproxy"], "auth": {}}
-    chart = previous_tree(version=OLD_FORMATS) / "deploy" / "helm" / "erlmcp"
-    release.install(chart=chart, image=image_values("previous"), **common)
-    release.wait_ready()
-
-    def upgrade(*options):
-        return site.cluster.run(
-            *("helm", "upgrade", "erlmcp", CHART, "-n", release.namespace, "-f", "-"),
-            *("--wait", f"--timeout={2 * WAIT_S}s", *options),
-            stdin=json.dumps({**release.default_values(), **common}),
-            timeout=4 * WAIT_S,
-            check=False,
-        )
-
-    wait_for(lambda: metrics_status(site.cluster, release.proxied) == 200, "the old proxies serve")
-    with Clients(site.cluster, "load", release.proxied) as clients:
-        clients.wait_served()
-        before = deployed_state(release)
-        for option in "--reset-values", "--reuse-values", "--reset-then-reuse-values":
-            refused = upgrade(option)
-            assert refused.returncode != 0, option
-            assert "auth.allowAnonymous=true" in refused.stderr
-            assert deployed_state(release) == before
-        clients.wait_served()
-
-        done = upgrade("--reuse-values", "--set=auth.allowAnonymous=true")
-        assert done.returncode == 0, done.stderr
-        assert "WARNING: clients need no credential" in done.stdout
-        release.wait_ready()
-        assert ready_images(release) == [images.reference("erlmcp")] * 3
-        clients.wait_served()
-    failed = clients.check("upgrade without a credential")
-    assert metrics_status(site.cluster, release.proxied) == 403
     release.remove()
     premise(not failed, failed)

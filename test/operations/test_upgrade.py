@@ -16,6 +16,7 @@ import time
 import pytest
 
 import busy
+import guides
 import sse
 import team
 from busy import Caller
@@ -62,6 +63,17 @@ def wait_version(c, wanted):
         60,
         f"the cluster has state version {wanted}",
     )
+
+
+def versions(lab):
+    status = lab.nodes[0].eval_with_retries("erlmcp_cluster_sync:get_sync_status().")
+    return {int(number) for number in re.findall(r"state_version => (\d+)", status)}
+
+
+def check_downgrade(node):
+    """Run the guide's check for a downgrade to the previous release."""
+    on_hosts = guides.blocks("operations/upgrading.md", "sh", "Rolling back")[0]
+    return node.run(*on_hosts.removeprefix("sudo -u erlmcp ").split())
 
 
 def wait_adopted(c):
@@ -223,7 +235,7 @@ def cluster():
 
 
 def test_upgrade_from_previous_release():
-    """a rolling upgrade from the previous release keeps sessions, keys and blocks, and fails no call"""
+    """a rolling upgrade from the previous release keeps sessions, keys and blocks, fails no call, and raises the state version last"""
     release = previous_release()
     servers = {
         state: busy.upstream(state=state, prefix=f"{state}_")
@@ -248,6 +260,7 @@ def test_upgrade_from_previous_release():
                 statuses.update(change_credentials(last, first, f"b{step}"))
                 traffic.cover()
                 check_keys(lab, statuses)
+                assert versions(lab) == {PREVIOUS}
                 install(lab, node, CURRENT)
                 check_notifications(lab, key)
             wait_version(lab, CURRENT)
@@ -258,6 +271,28 @@ def test_upgrade_from_previous_release():
         executions = busy.effects(lab) + collections.Counter(web.effects)
         assert executions == collections.Counter(traffic.acknowledged), executions.most_common(3)
         wait_consistent(lab)
+
+
+def test_too_late_to_downgrade():
+    """even without a quorum, the guide's check and restart refuse an earlier state version, and restart works otherwise"""
+    with Gateway(2) as lab:
+        first = lab.serve().nodes[0]
+        logs = f"{lab.directory}/log"
+        wait_version(lab, CURRENT)
+        lab.nodes[1].kill9()
+        lab.wait_states([first], ("fenced",))
+        refused = check_downgrade(first)
+        assert refused.returncode == 78
+        assert f"the cluster state has version {CURRENT}" in refused.stdout
+        try:
+            refused = first.shell("erlmcp", "restart", **{HOLD: str(PREVIOUS)}, ERLMCP_LOG_DIR=logs)
+            assert f"the cluster state has version {CURRENT}" in refused.stderr
+            assert first.running()
+            first.exit_expected = True
+            restarted = first.shell("erlmcp", "restart", "--now", ERLMCP_LOG_DIR=logs)
+            assert restarted.returncode == 0, restarted
+        finally:
+            first.run("erlmcp", "stop", "--now")
 
 
 class Account:
@@ -298,7 +333,7 @@ class Account:
 
 
 def test_upgrade_keeps_accounts():
-    """keys, logins, secrets and connections from before and during an upgrade work on every node, also after a rollback"""
+    """keys, logins, secrets and connections from before and during an upgrade work on every node, also after a downgrade"""
     release = previous_release()
     tracker = {
         "command": "python3",
@@ -333,6 +368,15 @@ def test_upgrade_keeps_accounts():
             if not statuses:
                 statuses = change_credentials(lab.nodes[0], lab.nodes[-1], "mixed")
             check_keys(lab, statuses)
+        for node in lab.nodes[:-1]:
+            done = check_downgrade(node)
+            assert done.returncode == 0, done
+            node.stop(timeout=60)
+            node.release = release
+            node.start()
+            lab.wait_ready()
+        assert versions(lab) == {PREVIOUS}
+        check_keys(lab, statuses)
         wait_consistent(lab)
         wait_adopted(lab)
         wait_until(

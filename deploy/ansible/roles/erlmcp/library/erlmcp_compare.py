@@ -3,11 +3,13 @@
 
 Returns the `paths` that differ, the names of the `settings` that differ, and `restart` as given.
 It changes nothing: `erlmcp validate`, from `package` if there is a new one, sees a copy of
-/etc/erlmcp in a private mount namespace. A new package also checks the servers and rules in force.
+/etc/erlmcp in a private mount namespace. A new package also checks the servers and rules in force,
+and must support the cluster's state version.
 """
 
 import json
 import os
+import re
 import tempfile
 from pathlib import Path
 
@@ -19,6 +21,11 @@ WITH_COPY = 'mount --bind "$1" /etc/erlmcp && shift && exec runuser -u erlmcp --
 # Arguments: the program and its options. erlmcp.env is in a syntax that the shell shares with systemd.
 VALIDATE = (
     f'set -a; ERLMCP_DATA_DIR=/var/lib/erlmcp; . {host.SETTINGS}; exec "$0" validate --json "$@"'
+)
+SYNC_STATUS = "erlmcp_cluster_sync:get_sync_status()."
+TOO_LATE = (
+    "The cluster has state version {}, which erlmcp_package does not support, so the node would "
+    'not start. See "Rolling back" in doc/operations/upgrading.md.'
 )
 IN_FORCE_ADVICE = (
     "To correct the servers or rules in force, first run the playbook with the installed package."
@@ -70,6 +77,23 @@ def describe(problem):
     return f"{place}{problem['message']}\n  -> {problem['suggestion']}"
 
 
+def check_state_version(module, program):
+    """An older release's `validate` may not compare its highest state version with the cluster's.
+
+    Every release does reject a state_version_max that is above its own.
+    """
+    report = module.run_command(["/usr/bin/erlmcp", "eval", SYNC_STATUS])[1]
+    version = max(map(int, re.findall(r"state_version => (\d+)", report)), default=0)
+
+    def problems_with(maximum):
+        command = [program, "--state-version-max", str(maximum), "validate", "--json"]
+        output = module.run_command(["env", "-i", *command], cwd="/")[1]
+        return [problem["message"] for problem in json.loads(output)["problems"]]
+
+    if version and problems_with(version) != problems_with(0):
+        module.fail_json(msg=TOO_LATE.format(version))
+
+
 def validate(module, directory):
     os.chmod(directory, 0o755)
     program, copy = stage_program(module, directory), f"{directory}/settings"
@@ -88,6 +112,8 @@ def validate(module, directory):
         return
     if not output:
         module.fail_json(msg=f"Cannot run `erlmcp validate` with the new files:\n{errors}")
+    if is_upgrade:
+        check_state_version(module, program)
     fatal = []
     for problem in json.loads(output)["problems"]:
         may_resolve = problem.get("unresolved") and module.params["installs_programs"]
