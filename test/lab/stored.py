@@ -7,6 +7,7 @@ import contextlib
 import hashlib
 import json
 import pathlib
+import re
 
 from lab import TOP, WAIT_TIMEOUT_S, server_source, wait_until
 from oauth_servers import OpenIdProvider, ProtectedUpstream
@@ -37,16 +38,25 @@ def first_home_name(homes, upstream, principal):
     return hashlib.sha256(key.encode()).hexdigest()[:24]
 
 
-class StoredCluster(SignInCluster):
-    """One node with every feature that stores something. Users connect to `notes` and `mail`."""
+def table_names(tree):
+    """Return the tables that a source tree declares. Metrics have only those that a node has used."""
+    declarations = pathlib.Path(tree, "src/replication/table/list.h").read_text("utf-8")
+    names = set(re.findall(r"^\tX\((\w+),", declarations, re.MULTILINE))
+    assert "api_keys" in names
+    return names
 
-    def __init__(self):
+
+class StoredCluster(SignInCluster):
+    """Nodes with every feature that stores something. Users connect to `notes` and `mail`."""
+
+    def __init__(self, n_nodes=1):
         with contextlib.ExitStack() as stack:
             provider, self.notes, self.mail = (
                 stack.enter_context(listen(kind, FIRST_PORT + number))
                 for number, kind in enumerate([OpenIdProvider, *[ProtectedUpstream] * 2])
             )
             super().__init__(
+                n_nodes,
                 provider=False,
                 notes={"url": self.notes.url},
                 mail={"url": self.mail.url},
@@ -60,27 +70,36 @@ class StoredCluster(SignInCluster):
         provider.add_client(CLIENT_ID, CLIENT_SECRET, self.public_url + "/sign-in/callback")
         self.use_provider(provider.issuer)
 
-        (self.member,) = self.nodes
-        self.member.name = f"stored@{HOST}"
+        self.member = self.nodes[0]
         self.homes = pathlib.Path(self.member.data, "homes")
-        self.audit_log = pathlib.Path(self.directory, "audit", "audit.log")
-        self.audit_log.parent.mkdir()
+        for node in self.nodes:
+            suffix = "" if node is self.member else node.host
+            address = f"{HOST.removesuffix('.1')}.{node.host}"
+            audit_log = pathlib.Path(self.directory, f"audit{suffix}", "audit.log")
+            audit_log.parent.mkdir()
+            node.name = f"stored{suffix}@{address}"
+            node.settings.update(ERLMCP_DIST_INTERFACE=address, ERLMCP_AUDIT_LOG=str(audit_log))
         scripts = pathlib.Path(self.directory, "scripts")
         scripts.mkdir()
         for name in "env_server.py", "notebook_server.py":
             (scripts / name).write_text(server_source(name), "utf-8")
-        self.settings.update(
-            SCRIPTS=str(scripts),
-            ERLMCP_DIST_INTERFACE=HOST,
-            ERLMCP_AUDIT_LOG=str(self.audit_log),
-            ERLMCP_UPSTREAM_SANDBOX="on",
-        )
+        self.settings.update(SCRIPTS=str(scripts), ERLMCP_UPSTREAM_SANDBOX="on")
 
-    def admin(self, *arguments):
+    def admin(self, *arguments, node=None):
         """Run the erlmcp-admin of the node's release, and return its output."""
-        done = self.member.shell(self.program(self.member.release + "-admin"), *arguments)
+        node = node or self.member
+        done = node.shell(self.program(node.release + "-admin"), *arguments)
         assert done.returncode == 0, done
         return done.stdout
+
+    def notebooks(self, user):
+        """Return the user's homes that have notes, on all nodes, as `home list` describes them."""
+        return [
+            {**home, "node": node.name, "notes": notes.read_text("utf-8")}
+            for node in self.nodes
+            for home in json.loads(self.admin("home", "list", user, "--json", node=node))
+            if (notes := pathlib.Path(home["path"], "notes")).exists()
+        ]
 
     def report(self, command):
         """Return the values that a command prints with --json, which may be one on each line."""

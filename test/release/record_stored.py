@@ -1,12 +1,15 @@
-"""Records this version's sets in test/stored. A set that exists is never replaced.
+"""Records the sets in test/stored. A set that exists is never replaced.
 
     pytest test/release/record_stored.py
 
-Run it just before a release that changes a format. All keys in a set are made up.
+Run it just before a release that changes a format. All keys in a set are made up. The set with
+three members mounts a small disk for the homes, so it needs root.
 """
 
+import contextlib
 import io
 import json
+import lzma
 import pathlib
 import re
 import shutil
@@ -17,27 +20,48 @@ import time
 import pytest
 
 import team
-from host import previous_release
-from lab import WAIT_TIMEOUT_S, build_directory, wait_until
+from host import previous_release, previous_tree
+from lab import TOP, WAIT_TIMEOUT_S, build_directory, wait_until
 from login_client import Client
 from recovery import files_of
-from stored import SETS, StoredCluster, script
+from stored import SETS, StoredCluster, script, table_names
 
 PROGRAM = pathlib.Path(build_directory(), "src/cmd/erlmcp")
-REPORTS = ["key list", "user list", "secret list", "history", "calls"]
+REPORTS = ["key list", "user list", "secret list", "history"]
 RULES = {"rules": [{"users": ["*"], "upstreams": ["*"]}]}
+DAY_S = 86400
+HOMES_BYTES = 4 << 20
 
 
 def version_of(program):
     return subprocess.check_output([program, "--version"], text=True).split()[1]
 
 
+def stop(lab):
+    for node in lab.nodes:
+        if node.running():
+            assert node.stop(drain=False) == 0
+
+
 def run_as(lab, release, **settings):
-    node = lab.member
-    if node.running():
-        assert node.stop() == 0
-    node.release, node.settings = release, settings
+    stop(lab)
+    for node in lab.nodes:
+        node.release = release
+        node.settings.update(settings)
     lab.serve("notebook")
+
+
+def start_in_the_past(lab, release):
+    """Return keys that are about to expire once the clock is back at the present."""
+    lab.settings["HOME"] = lab.directory  # the data directory records it
+    lab.shift_clock(-55 * DAY_S)
+    run_as(lab, release)
+    return [lab.admin("key", "create", "--user", "kim", "--expires", "60d").strip() for _ in (1, 2)]
+
+
+def return_to_the_present(lab):
+    stop(lab)
+    lab.shift_clock(0)
 
 
 def call_when_listed(user, pattern):
@@ -84,7 +108,7 @@ def record_call(lab, user, key):
     client = team.User(lab.member, user, key).initialize()
     message = client.message("tools/call", name="notebook_save", arguments={"line": user})
     assert b"saved" in client.send("POST", message, headers={"Idempotency-Key": "once"}).read()
-    assert user + "\n" in (path.read_text() for path in lab.homes.rglob("notes"))
+    assert user + "\n" in (home["notes"] for home in lab.notebooks(user))
     return {
         "user": user,
         "key": key,
@@ -114,7 +138,8 @@ def record_removal(lab):
 def record_shared_secret(lab):
     """Add a server whose token the cluster stores, and return that token."""
     token = "of-everyone"
-    done = lab.member.shell("sh", "-c", f"echo {token} | erlmcp-admin secret set wiki")
+    admin = lab.program(lab.member.release + "-admin")
+    done = lab.member.shell("sh", "-c", f'echo {token} | "$0" secret set wiki', admin)
     assert done.returncode == 0, done
     file = pathlib.Path(lab.file)
     servers = json.loads(file.read_text())
@@ -155,51 +180,172 @@ def record_init(target, directory):
     pack(target, directory, ["team"])
 
 
+def fill_every_table(lab, contents, tree):
+    """tree is the source of the release that the nodes run."""
+    wait_until(lambda: lab.rows()["record_keepers"], WAIT_TIMEOUT_S, "the state is upgraded")
+    for key in contents["expiring_keys"]:
+        assert team.User(lab.member, "kim", key).send_hello().status == 200
+    contents["shared_secret"] = record_shared_secret(lab)
+    contents["keys"][record_removal(lab)] = 401
+    contents["revoked_at_mail"] = record_revocation(lab, fill(lab, contents))
+    rules = pathlib.Path(lab.directory, "rules.json")
+    rules.write_text(json.dumps(RULES))
+    lab.admin("apply", "--force", "--rules", str(rules))
+    wait_until(
+        lambda: {name for name, rows in lab.rows().items() if rows} == table_names(tree),
+        WAIT_TIMEOUT_S,
+        "every table has a row",
+    )
+    assert lab.rows()["key_uses"] == len(contents["expiring_keys"])
+
+
+def finish(lab, contents, made):
+    """Describe what the cluster has, stop it, and write its files to the directory `made`."""
+    contents["rows"] = lab.rows()
+    contents["connections"] = {
+        token: grant["user"] for token, (grant, _) in lab.notes.access_tokens.items()
+    }
+    contents["sign_ins"] = {
+        token: grant["user"] for token, grant in lab.provider.refresh_tokens.items()
+    }
+    commands = REPORTS + [f"user show {one['name']}@example.com" for one in contents["people"]]
+    contents["reports"] = {command: lab.report(command) for command in commands}
+    contents["reports"]["calls"] = lab.report("calls --limit 1000")
+    contents["revision"] = {
+        part: json.loads(lab.admin("show", f"--{part}")) for part in ("servers", "rules")
+    }
+    lab.admin("backup", f"{lab.directory}/erlmcp.backup")  # the audit log records this path
+    shutil.copyfile(f"{lab.directory}/erlmcp.backup", made / "erlmcp.backup")
+    stop(lab)
+    contents["time"] = int(time.time()) + 1
+    (made / "contents.json").write_text(json.dumps(contents, indent=1) + "\n")
+    top = pathlib.Path(lab.directory)
+    directories = sorted(path.name for path in [*top.glob("data*"), *top.glob("audit*")])
+    pack(made / "node.tar.xz", top, [*directories, "secrets.key", "servers.json"])
+
+
+def publish(made, target):
+    for path in made.iterdir():
+        content = lzma.decompress(path.read_bytes()) if path.suffix == ".xz" else path.read_bytes()
+        for directory in TOP, build_directory(), previous_tree(), pathlib.Path.home():
+            assert f"{directory}/".encode() not in content, path.name
+    shutil.copytree(made, target)
+
+
+def new_set(name):
+    if (SETS / name).exists():
+        pytest.skip(f"{name} is recorded")
+    return SETS / name
+
+
 @pytest.mark.parametrize("inherited", [False, True], ids=["own", "inherited"])
 def test_record(tmp_path, inherited):
     """The own set ends in a snapshot. The inherited one is a log that the previous release began."""
     previous = previous_release("erlmcp-admin")
     version = version_of(PROGRAM)
-    target = SETS / (f"{version}-from-{version_of(previous)}" if inherited else version)
-    if target.exists():
-        pytest.skip(f"{target.name} is recorded")
-    made = tmp_path / "set"
-    made.mkdir()
+    target = new_set(f"{version}-from-{version_of(previous)}" if inherited else version)
     contents = {"keys": {}, "people": [], "calls": []}
     with StoredCluster() as lab:
-        lab.settings["HOME"] = lab.directory  # the data directory records it
+        contents["expiring_keys"] = start_in_the_past(lab, previous if inherited else "erlmcp")
+        return_to_the_present(lab)
         if inherited:
             run_as(lab, previous)
             fill(lab, contents, "old-")
         snapshots = {"ERLMCP_SNAPSHOT_THRESHOLD": "16", "ERLMCP_SNAPSHOT_TRAILING": "1"}
         run_as(lab, "erlmcp", **({} if inherited else snapshots))
-        wait_until(lambda: lab.rows()["record_keepers"], WAIT_TIMEOUT_S, "the state is upgraded")
-        contents["shared_secret"] = record_shared_secret(lab)
-        contents["keys"][record_removal(lab)] = 401
-        contents["revoked_at_mail"] = record_revocation(lab, fill(lab, contents))
-        (tmp_path / "rules.json").write_text(json.dumps(RULES))
-        lab.admin("apply", "--force", "--rules", str(tmp_path / "rules.json"))
-        wait_until(lambda: all(lab.rows().values()), WAIT_TIMEOUT_S, "every table has a row")
+        fill_every_table(lab, contents, TOP)
         assert bool(files_of(lab.member, "raft", prefix="snapshot-")) != inherited
-
-        contents["rows"] = lab.rows()
-        contents["connections"] = {
-            token: grant["user"] for token, (grant, _) in lab.notes.access_tokens.items()
-        }
-        contents["sign_ins"] = {
-            token: grant["user"] for token, grant in lab.provider.refresh_tokens.items()
-        }
-        commands = REPORTS + [f"user show {one['name']}@example.com" for one in contents["people"]]
-        contents["reports"] = {command: lab.report(command) for command in commands}
-        contents["revision"] = {
-            part: json.loads(lab.admin("show", f"--{part}")) for part in ("servers", "rules")
-        }
-        lab.admin("backup", f"{lab.directory}/erlmcp.backup")  # the audit log records this path
-        shutil.copyfile(f"{lab.directory}/erlmcp.backup", made / "erlmcp.backup")
-        assert lab.member.stop() == 0
-        contents["time"] = int(time.time()) + 1
-        pack(made / "node.tar.xz", lab.directory, ["data1", "audit", "secrets.key", "servers.json"])
+        finish(lab, contents, tmp_path)
         if not inherited:
-            record_init(made / "init.tar.xz", pathlib.Path(lab.directory))
-    (made / "contents.json").write_text(json.dumps(contents, indent=1) + "\n")
-    shutil.copytree(made, target)
+            record_init(tmp_path / "init.tar.xz", pathlib.Path(lab.directory))
+    publish(tmp_path, target)
+
+
+def create_key(lab, user):
+    return lab.admin("key", "create", "--user", user).strip()
+
+
+def save_note(node, key, line):
+    user = team.User(node, "holder", key).initialize()
+    assert f"saved {line}" in user.call("notebook_save", line=line)
+
+
+def wait_for_home(lab, user, status):
+    def find():
+        return next((home for home in lab.notebooks(user) if home["status"] == status), None)
+
+    return wait_until(find, WAIT_TIMEOUT_S, f"a home of {user} is {status}")
+
+
+def restore_on_small_disks(lab, backup, mounts):
+    """Replace each data directory, but keep its homes, which get a disk that is easy to fill."""
+    for node in lab.nodes:
+        homes = pathlib.Path(node.data, "homes")
+        homes.mkdir(exist_ok=True)
+        kept = homes.rename(f"{lab.directory}/kept{node.host}")
+        node.wipe()
+        if node is lab.member:
+            lab.admin("restore", backup)
+        homes.mkdir(parents=True)
+        options = f"size={HOMES_BYTES},mode=700"
+        subprocess.run(["mount", "-t", "tmpfs", "-o", options, "none", homes], check=True)
+        mounts.callback(subprocess.run, ["umount", "--lazy", homes], check=True)
+        subprocess.run(["cp", "-aT", kept, homes], check=True)
+
+
+def set_home_aside(lab, user, key):
+    save_note(lab.member, key, "original")
+    owner = lab.node(wait_for_home(lab, user, "original")["node"])
+    lab.admin("drain", node=owner)
+    save_note(lab.others(owner)[0], key, "meanwhile")
+    lab.admin("drain", "--cancel", node=owner)
+    client = team.User(owner, user, key).initialize()
+    wait_until(lambda: client.call("notebook_load") == "original\n", WAIT_TIMEOUT_S, "it returns")
+    wait_for_home(lab, user, "set aside")
+
+
+def exceed_quota(lab, user, key):
+    save_note(lab.member, key, "too much")
+    home = wait_for_home(lab, user, "original")
+    pathlib.Path(home["path"], "ballast").write_bytes(bytes(HOMES_BYTES * 3 // 5))
+    wait_for_home(lab, user, "over quota")
+
+
+def test_record_members(tmp_path):
+    """Three members of the previous release after a restore, which suspends keys and withholds a home."""
+    previous = previous_release("erlmcp-admin")
+    target = new_set(f"{version_of(previous)}-members")
+    contents = {"members": 3, "keys": {}, "people": [], "calls": [], "suspended": ["sam"]}
+    with StoredCluster(3) as lab, contextlib.ExitStack() as mounts:
+        contents["expiring_keys"] = start_in_the_past(lab, previous)
+        return_to_the_present(lab)
+        run_as(lab, previous)
+        contents["keys"][create_key(lab, "sam")] = 401
+        keys = {user: create_key(lab, user) for user in ("gina", "ida", "olga")}
+        backup = f"{lab.directory}/earlier.backup"
+        lab.admin("backup", backup)
+        lab.admin("user", "remove", "gina")
+        lab.admin("user", "unblock", "gina")
+        save_note(lab.member, create_key(lab, "gina"), "of the next gina")
+        stop(lab)
+
+        restore_on_small_disks(lab, backup, mounts)
+        run_as(lab, previous)
+        lab.admin("key", "reinstate", "--except", "sam")
+        fill_every_table(lab, contents, previous_tree())
+        save_note(lab.member, keys["gina"], "of the first gina")
+        wait_for_home(lab, "gina", "withheld")
+        set_home_aside(lab, "ida", keys["ida"])
+        exceed_quota(lab, "olga", keys["olga"])
+        contents["homes"] = {
+            user: {
+                "key": key,
+                "list": [
+                    {name: home[name] for name in ("id", "node", "status", "notes")}
+                    for home in lab.notebooks(user)
+                ],
+            }
+            for user, key in keys.items()
+        }
+        finish(lab, contents, tmp_path)
+    publish(tmp_path, target)

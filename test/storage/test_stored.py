@@ -4,6 +4,7 @@ import json
 import math
 import os
 import pathlib
+import stat
 import subprocess
 import tarfile
 import time
@@ -13,11 +14,11 @@ import pytest
 import sse
 import team
 from cookie_browser import CookieBrowser
-from host import KERNEL_ABI
+from host import KERNEL_ABI, previous_tree
 from lab import WAIT_TIMEOUT_S, build_directory, wait_until
 from login_client import Client
 from sign_in_cluster import CLIENT_ID
-from stored import SETS, StoredCluster, first_home_name
+from stored import SETS, StoredCluster, first_home_name, table_names
 
 each_set = pytest.mark.parametrize("name", sorted(path.name for path in SETS.iterdir()))
 
@@ -44,12 +45,16 @@ def assert_kept(stored, found, where=""):
         assert found == stored, where
 
 
-class Opened(StoredCluster):
-    """A stopped node with the files of a set, whose clock continues where that set ends."""
+def contents_of(name):
+    return json.loads((SETS / name / "contents.json").read_text("utf-8"))
 
-    def __init__(self, name):
-        super().__init__()
-        self.contents = json.loads((SETS / name / "contents.json").read_text("utf-8"))
+
+class Opened(StoredCluster):
+    """Stopped nodes with the files of a set, whose clock continues where that set ends."""
+
+    def __init__(self, name, n_nodes=None):
+        self.contents = contents_of(name)
+        super().__init__(n_nodes or self.contents.get("members", 1))
         unpack(SETS / name / "node.tar.xz", self.directory)
         self.mail.down = True  # so that the pending revocation stays
         for token, user in self.contents["connections"].items():
@@ -64,7 +69,8 @@ class Opened(StoredCluster):
 
     def place_homes(self):
         """Give each home the name that its release would have chosen in this directory."""
-        if (self.homes / ".origin").exists():  # then the names do not depend on the directory
+        # With that file, the names do not depend on the directory.
+        if any(pathlib.Path(self.directory).glob("data*/homes/.origin")):
             return
         for call in self.contents["calls"]:
             name = first_home_name(self.homes, "notebook", f"user:{call['user']}")
@@ -76,8 +82,15 @@ class Opened(StoredCluster):
 
     def check_audit_log(self):
         """The log has grown since the list was made."""
+
+        def read_all():
+            done = self.member.admin("calls", "--limit", "1000", "--json", code=None)
+            report = json.loads(done.stdout)
+            return not report["unreachable"] and report
+
         stored = self.contents["reports"]["calls"][0]["calls"]
-        assert_kept(stored, self.report("calls --limit 1000")[0]["calls"][: len(stored)])
+        found = wait_until(read_all, WAIT_TIMEOUT_S, "all members respond")["calls"]
+        assert_kept(stored, found[: len(stored)])
 
     def check_revision(self):
         for part, stored in self.contents["revision"].items():
@@ -87,6 +100,33 @@ class Opened(StoredCluster):
     def check_keys(self):
         for key, status in self.contents["keys"].items():
             assert team.User(self.member, "holder", key).send_hello().status == status
+
+    def check_rows(self):
+        """A node's metrics have the table key_uses once it has rewritten one of its rows."""
+        if keys := self.contents.get("expiring_keys"):
+            assert team.User(self.member, "holder", keys[0]).send_hello().status == 200
+            wait_until(lambda: "key_uses" in self.rows(), WAIT_TIMEOUT_S, "the use is recorded")
+        assert_kept(self.contents["rows"], self.rows())
+
+    def stopped_homes(self):
+        """Return the IDs of the homes that have the mark of an exceeded quota."""
+        entries = pathlib.Path(self.directory).glob("data*/homes/[!.]*")
+        return {entry.name for entry in entries if entry.stat().st_mode & stat.S_ISVTX}
+
+    def check_homes(self):
+        """A home that was over its quota has room here. Only an original is ever served."""
+        wait_until(lambda: not self.stopped_homes(), WAIT_TIMEOUT_S, "the quotas are reviewed")
+        for name, stored in self.contents.get("homes", {}).items():
+            expected = [
+                home | {"status": "original"} if home["status"] == "over quota" else home
+                for home in stored["list"]
+            ]
+            assert_kept(expected, self.notebooks(name), name)
+            (original,) = (home["notes"] for home in expected if home["status"] == "original")
+            for node in self.nodes:
+                user = team.User(node, name, stored["key"]).initialize()
+                assert call_when_listed(user, "notebook_load") == original
+            assert_kept(expected, self.notebooks(name), name)
 
     def session(self, credential, session_id):
         user = team.User(self.member, "holder", credential)
@@ -135,17 +175,30 @@ def check_person(lab, person):
     assert refreshed.status == 200
 
 
+def test_every_table_is_in_a_set():
+    """some set has rows of each table that the previous release declares"""
+    rows = (contents_of(path.name)["rows"] for path in SETS.iterdir())
+    stored = {table for counts in rows for table, count in counts.items() if count > 0}
+    assert table_names(previous_tree()) - stored == set()
+
+
 @each_set
 def test_data_directory(name):
     """every table, the sessions, a call's result, the audit log and the homes are as they were"""
     with Opened(name) as lab:
         contents = lab.contents
         lab.place_homes()
+        assert lab.stopped_homes() == {
+            home["id"]
+            for stored in contents.get("homes", {}).values()
+            for home in stored["list"]
+            if home["status"] == "over quota"
+        }
         lab.start()
         lab.check_reports(*contents["reports"].keys() - {"calls"})
         lab.check_audit_log()
         lab.check_revision()
-        assert_kept(contents["rows"], lab.rows())
+        lab.check_rows()
         lab.check_keys()
         lab.check_results()
         lab.check_shared_secret()
@@ -158,7 +211,10 @@ def test_data_directory(name):
             WAIT_TIMEOUT_S,
             "the pending revocation is sent",
         )
-        for call in contents["calls"] if KERNEL_ABI >= 1 else []:  # only a sandbox has homes
+        if KERNEL_ABI < 1:  # only a sandbox has homes
+            return
+        lab.check_homes()
+        for call in contents["calls"]:
             user = lab.session(call["key"], call["session"])
             assert call_when_listed(user, "notebook_load") == call["user"] + "\n"
 
@@ -166,7 +222,7 @@ def test_data_directory(name):
 @each_set
 def test_backup(name):
     """a restore has the revisions, keys, blocks, sessions, results, and shared and personal tokens"""
-    with Opened(name) as lab:
+    with Opened(name, n_nodes=1) as lab:
         backup = str(SETS / name / "erlmcp.backup")
         lab.member.wipe()
         lab.admin("backup", "verify", backup)
@@ -174,7 +230,8 @@ def test_backup(name):
         lab.start()
         for key in lab.contents["keys"]:
             assert team.User(lab.member, "holder", key).send_hello().status == 401
-        lab.admin("key", "reinstate")
+        suspended = lab.contents.get("suspended")
+        lab.admin("key", "reinstate", *(["--except", ",".join(suspended)] if suspended else []))
         lab.check_reports("key list", "history")
         lab.check_revision()
         lab.check_keys()
