@@ -84,11 +84,6 @@ void log_format(struct buf *b, bool json, const char *node, const struct timespe
 	}
 }
 
-uint32_t log_subject_of_server(const char *name)
-{
-	return fnv32_text(FNV32_BASIS, name) | UINT32_C(1) << 31;
-}
-
 void log_put_label(struct buf *b, enum log_level level, uint32_t subject, const char *text)
 {
 	buf_printf(b, LABEL_MARK "%x %" PRIx32 " %" PRIx64 LABEL_MARK, (unsigned)level, subject,

@@ -19,6 +19,7 @@
 #include <time.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/fnv.h"
 #include "lib/base/status.h"
 
 /* Severity of a log message, in increasing order. LOG_LEVELS is the number of levels. */
@@ -85,7 +86,10 @@ void log_forms(struct log *l, enum log_level level, uint32_t subject, const char
                const char *public_text);
 
 /* Return the subject of the messages about the MCP server with this name. */
-uint32_t log_subject_of_server(const char *name);
+static inline uint32_t log_subject_of_server(const char *name)
+{
+	return fnv32_text(FNV32_BASIS, name) | UINT32_C(1) << 31;
+}
 
 /* If line starts with a label, store that in *ret and return the rest of the line. Otherwise
  * return NULL. */
