@@ -1,14 +1,17 @@
 """How erlmcp-admin treats names, many upstreams and members that do not respond."""
 
+import concurrent.futures
 import json
 import re
+import time
 
+import pytest
 import team
 from apply_cluster import Cluster
 from catalog import upstream
 from diagnostics import bug_report
 from gateway import Gateway
-from lab import wait_until
+from lab import Lab, wait_until
 
 
 def expect(node, command, text, code=0):
@@ -88,6 +91,169 @@ def test_names_and_partial_answers():
         check_lists(node, team.User(node, "ann@example.com", groups="dev").initialize())
         check_names(node)
         check_partial_answers(node, lab.nodes[2])
+
+
+# Each of these names the members that are frozen, and exits with this code.
+SURVEYS = {
+    "calls": 1,
+    "calls --tool notes_read --user nobody": 1,
+    "usage": 1,
+    "usage --tool notes_read --csv": 64,
+    "logs notes": 1,
+    "in-flight": 1,
+    "log-level --all": 1,
+    "upstreams": 1,
+    "timeline": 1,
+    "doctor": 2,
+}
+LOCAL_REPORTS = "status", "explain", "home list", "key list", "user list", "history", "metrics"
+
+
+def freeze(lab, *nodes):
+    """Return the first node that is not frozen, once the others serve without those."""
+    for node in nodes:
+        node.pause()
+    others = lab.others(*nodes)
+    wait_until(lambda: lab.leader(among=others) in others, 60, "a running node leads")
+    lab.wait_serving(*others)
+    return others[0]
+
+
+def test_frozen_members():
+    """every command that reports names the frozen members, and no others"""
+    with Cluster(5).serve("notes") as lab, concurrent.futures.ThreadPoolExecutor(4) as pool:
+        frozen = lab.nodes[3:]
+        node = freeze(lab, *frozen)
+
+        def check(command, code):
+            def attempt():
+                done = node.admin(*command.split(), code=None)
+                print(command, done.returncode, done.output)
+                pattern = r"(\S+@[\d.]+)(?: did not respond|:? (?:is )?not responding|: EPMD on)"
+                named = set(re.findall(pattern, " ".join(done.output.split())))
+                return done.returncode == code and named == {one.name for one in frozen}
+
+            wait_until(attempt, 60, f"`{command}` names the frozen members")
+
+        commands = {**SURVEYS, "can-i erin notes_read": 2}
+        list(pool.map(check, commands, commands.values()))
+        expect(node, f"explain {frozen[0].name}", f"{frozen[0].name} is not responding", code=2)
+        for one in frozen:
+            one.cont()
+
+
+@pytest.mark.timing
+@pytest.mark.parametrize("tls", [False, True])
+def test_reports_end_within_three_seconds(tmp_path, tls):
+    """neither frozen members, dropped packets nor a frozen local node delay a report for long"""
+    slow = []
+
+    def check(node, *commands):
+        for command in commands:
+            start = time.monotonic()
+            done = node.admin(*command.split(), code=None)
+            seconds = time.monotonic() - start
+            print(f"{seconds:.2f} s: {command}: {done.returncode}")
+            if seconds >= 3:
+                slow.append((node.name, command, seconds))
+
+    with Lab(5, tls=tls) as lab:
+        lab.start()
+        frozen, isolated = lab.nodes[3:]
+        lab.isolate(isolated)
+        node = freeze(lab, frozen, isolated)
+        commands = *SURVEYS, "can-i erin notes_read", "may-stop", f"explain {frozen.name}"
+        check(node, *commands, *LOCAL_REPORTS, f"bug-report {tmp_path}/first.tar")
+        check(frozen, *commands, "explain", f"bug-report {tmp_path}/second.tar")
+        frozen.cont()
+        isolated.cont()
+    assert not slow
+
+
+@pytest.mark.timing
+def test_briefly_stalled_member_is_not_silent():
+    """a member may miss the first attempt to connect"""
+    with Lab(3) as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+        lab.start()
+        lab.nodes[1].pause()
+        report = pool.submit(lab.nodes[0].admin, "log-level", "--all")
+        lab.pass_time(1.5)
+        lab.nodes[1].cont()
+        assert lab.nodes[1].name in report.result().stdout
+
+
+def read_pages(node, command, parse):
+    """Return the pages of a list, the latest first, by following each one's continuation."""
+    pages, option = [], []
+    while True:
+        done = node.admin(*command.split(), *option)
+        pages.append(parse(done.stdout))
+        cut = re.search(r"more \w+ than the (\d+) listed; continue with (.*)", done.stderr)
+        if cut is None:
+            return pages
+        assert int(cut[1]) == len(pages[-1])
+        option = cut[2].split()
+
+
+def append_calls(node):
+    """Log 23 calls, of which several began at once, and the earliest ended last."""
+    times = [(10 + i // 5, 0) for i in range(15)] + [(20 + i, 1) for i in range(3)]
+    times += [(i, 50000) for i in range(5)]
+    records = [
+        {
+            "time": f"2026-01-01T00:00:{second:02}.000Z",
+            "request_id": f"call-{i:02}",
+            "user": "ann",
+            "method": "tools/call",
+            "node": node.name,
+            "duration_ms": duration_ms,
+            "outcome": "ok",
+        }
+        for i, (second, duration_ms) in enumerate(times)
+    ]
+    with open(node.settings["ERLMCP_AUDIT_LOG"], "a", encoding="utf-8") as log:
+        log.writelines(json.dumps(record, separators=(",", ":")) + "\n" for record in records)
+    return sorted(records, key=lambda record: record["time"])
+
+
+def test_cut_lists_continue():
+    """a list that is cut says how to continue, and its pages have each record once"""
+    script = 'seq 7 >&2; exec "$@"'
+    with Cluster(1).serve("notes") as lab:
+        node = lab.nodes[0]
+        records = append_calls(node)
+        for limit in 2, 3, 23:
+            command = f"calls --user ann --json --limit {limit}"
+            pages = read_pages(node, command, lambda text: json.loads(text)["calls"])
+            assert [record for page in reversed(pages) for record in page] == records
+            assert {len(page) for page in pages[:-1]} <= {limit}
+        listing = json.loads(node.admin("calls", "--user", "ann", "--limit", "4", "--json").stdout)
+        until = ["--until", "2026-01-01T00:00:12.001Z~1"]
+        assert listing["cut"] == {"shown": 4, "continue_with": until}
+        assert " ".join(until) in node.admin("calls", "--user", "ann", "--limit", "4").stderr
+        node.admin("usage", *until, code=64)
+        node.admin("calls", "--until", until[1] + "x", code=64)
+
+        arguments = ["-c", script, "sh", lab.notes["command"], *lab.notes["args"]]
+        node.admin(
+            "apply", "--force", *lab.servers(loud={**lab.notes, "command": "sh", "args": arguments})
+        )
+        lab.wait_listed("loud")
+        pid = re.search(r"pid=(\d+).* \| 7", expect(node, "logs loud", "| 7").stdout)[1]
+        pages = read_pages(node, f"logs loud --pid {pid} --tail 3", str.splitlines)
+        lines = [line for page in reversed(pages) for line in page]
+        assert [line[-1] for line in lines if " | " in line] == list("1234567")
+
+
+def test_working_member_is_not_silent():
+    """a member that answers pings may take longer than a silent one is given"""
+    with Cluster(1).serve("notes") as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+        node = lab.nodes[0]
+        with node.hold("in_user_search") as held:
+            search = pool.submit(node.admin, "calls", "--user", "nobody", code=64)
+            held.wait_reached()
+            lab.pass_time(3)
+        assert "unknown user" in search.result().stderr
 
 
 def test_many_upstreams(tmp_path):

@@ -217,7 +217,7 @@ def test_failed_members():
         for arguments in (["in-flight"], ["log-level", "debug", "--all"]):
             done = lab.nodes[0].admin(*arguments, code=None)
             assert done.returncode == 1
-            assert set(re.findall(r"(\S+): it did not respond", done.stderr)) == {
+            assert set(re.findall(r"(\S+) did not respond", done.stderr)) == {
                 first.name,
                 third.name,
             }

@@ -5,13 +5,12 @@
 #include <time.h>
 
 #include "cmd/admin/timeline/incident.h"
-#include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
-#include "node/cli/remote.h"
 #include "node/cli/status.h"
+#include "node/cli/survey.h"
 #include "node/recorder/recorder.h"
 
 enum {
@@ -313,8 +312,10 @@ static int fetch_local(struct cli *c, struct buf *ret)
 	const struct control_request request = {c->config.values.data_dir, "explain", NULL, 0,
 	                                        REQUEST_TIMEOUT_MS};
 	AUTO_CONTROL_RESULT response = {0};
-	int code = cli_request(c, &request, &response);
+	int code = remote_check_local(c);
 
+	if (code == CLI_OK)
+		code = cli_request(c, &request, &response);
 	if (code != CLI_OK)
 		return code;
 	buf_bytes(ret, response.out.base, response.out.len);
@@ -326,25 +327,16 @@ static int fetch_local(struct cli *c, struct buf *ret)
 
 static int fetch_remote(struct cli *c, const char *node, struct buf *ret)
 {
-	struct remote_call call = {.node = node,
-	                           .module = "erlmcp_split_brain_detector",
-	                           .function = "explain",
-	                           .n_args = 1,
-	                           .timeout_ms = REQUEST_TIMEOUT_MS};
-	struct dist_client *t = remote_open(c);
-	const struct term *json;
-	struct arena arena = arena_with_limit(4096);
-	enum status st;
+	AUTO_SURVEY survey = survey_of_node(c, node);
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
 
-	if (t == NULL)
-		return CLI_FAILED;
-	json = term_atom(&arena, "json");
-	call.args = &json;
-	st = remote_call_text(t, &call, ret);
-	arena_close(&arena);
-	dist_client_close(t);
-	if (st == ST_OK)
+	survey.members[0].argument = term_atom(&arena, "json");
+	if (survey_ask(&survey, &(struct remote_call){.module = "erlmcp_split_brain_detector",
+	                                              .function = "explain",
+	                                              .timeout_ms = REQUEST_TIMEOUT_MS}) > 0) {
+		buf_bytes(ret, survey.members[0].reply.base, survey.members[0].reply.len);
 		return CLI_OK;
+	}
 	(void)fprintf(stderr,
 	              "%s: %s is not responding: it is down, is unreachable or uses a "
 	              "different cookie; run erlmcp-admin on its host for details\n",
@@ -419,15 +411,13 @@ static void print_last_events(const struct cli *c)
 	incident_close(&s);
 }
 
-int explain_command(struct cli *c, int argc, char **argv)
+int explain_command(struct cli *c, int, char **)
 {
-	const bool json = cli_has_flag(argc, argv, "--json");
-	const char *node = NULL;
+	const bool json = cli_flag_is_set(c, "--json");
+	const char *node = c->args[0];
 	struct buf response;
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
-	for (int i = 0; i < argc; i++)
-		node = strncmp(argv[i], "--", 2) == 0 ? node : argv[i];
 	if (code == CLI_OK)
 		code = explain_fetch(c, node, &response);
 	if (code == CLI_DOWN && node == NULL && !json)

@@ -138,6 +138,7 @@ static const struct cli_flag logs_flags[] = {
     {"--user", "NAME", "Show only this user's processes."},
     {"--pid", "PID", "Show only this process."},
     {"--since", "TIME", "Start at this time."},
+    {"--until", "TIME", "End at this time."},
     {"--tail", "N", "Show only the last N lines."},
     {"--follow", NULL, "Print new lines until interrupted."},
     {"-f", NULL, "Same as --follow."},

@@ -416,29 +416,24 @@ int may_stop_wait(struct cli *c, const char *node, long wait_s)
 	return code;
 }
 
-int may_stop_command(struct cli *c, int argc, char **argv)
+int may_stop_command(struct cli *c, int, char **)
 {
-	const char *name = NULL;
-	char node[NODE_NAME_MAX];
-	long wait_s = 0;
+	const char *name = c->args[0];
+	const char *wait = cli_flag_value(c, "--wait");
 	char *end = NULL;
+	const long wait_s = wait == NULL ? 0 : strtol(wait, &end, 10);
+	char node[NODE_NAME_MAX];
 	int code;
 
-	for (int i = 0; i < argc; i++) {
-		if (strcmp(argv[i], "--wait") != 0) {
-			name = argv[i];
-			continue;
-		}
-		wait_s = i + 1 < argc ? strtol(argv[++i], &end, 10) : -1;
-		if (wait_s < 0 || wait_s > WAIT_MAX_S || end == NULL || *end != '\0') {
-			(void)fprintf(stderr,
-			              "%s: --wait requires a number of seconds, at most %d\n",
-			              c->program, WAIT_MAX_S);
-			return CLI_USAGE;
-		}
+	if (wait != NULL && (end == wait || *end != '\0' || wait_s < 0 || wait_s > WAIT_MAX_S)) {
+		(void)fprintf(stderr, "%s: --wait requires a number of seconds, at most %d\n",
+		              c->program, WAIT_MAX_S);
+		return CLI_USAGE;
 	}
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	remote_node_name(c, name == NULL ? c->config.values.node_name : name, node, sizeof node);
+	if (code == CLI_OK && wait_s == 0)
+		code = remote_check_local(c);
 	if (code == CLI_OK)
 		code = may_stop_wait(c, node, wait_s);
 	config_close(&c->config);

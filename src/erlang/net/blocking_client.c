@@ -17,6 +17,9 @@ enum {
 	IDLE_TIMEOUT_MS = 5000,
 	RPC_MAX_MS = 3600 * 1000, /* upper bound on timeouts, including "infinity" */
 	WATCH_INTERVAL_MS = 100,
+	/* An attempt to connect that fails sooner was refused: it has not timed out
+	   (dist/backoff.h). */
+	REFUSAL_MAX_MS = 250,
 };
 
 struct dist_client {
@@ -41,12 +44,63 @@ static void report_tls_failure(void *arg, const char *node, const char *address,
 	(void)fprintf(stderr, "Cannot connect to '%s' at %s: %s\n", node, address, reason);
 }
 
+static void closed_cb(void *arg)
+{
+	((struct dist_client *)arg)->is_closed = true;
+}
+
+/* Fails the operation in progress, and all later ones. */
+static void close_net(struct dist_client *client)
+{
+	if (client->is_closing)
+		return;
+	client->is_closing = true;
+	net_close(client->net, closed_cb, client);
+}
+
+static void ignore_pong(void *, bool)
+{
+}
+
+/* Silence is counted in runs of this timer instead of being read from the clock, so the time in
+ * which a busy host did not run this process does not count. Any input is a sign of life, because a
+ * pong can be queued behind a large result. */
+static void watch_cb(uv_timer_t *timer)
+{
+	struct dist_client *client = timer->data;
+	struct net_link_status link;
+
+	if (client->done)
+		return;
+	if (net_list_links(client->net, &link, 1) == 1 && link.bytes_in != client->received) {
+		client->received = link.bytes_in;
+		client->silence_ms = 0;
+		net_ping(client->net, link.node, ignore_pong, NULL);
+		return;
+	}
+	client->silence_ms += WATCH_INTERVAL_MS;
+	if (client->silence_ms >= client->silence_max_ms)
+		close_net(client);
+}
+
+static void begin_operation(struct dist_client *client)
+{
+	client->done = false;
+	client->silence_ms = 0;
+	client->received = UINT64_MAX; /* so a completed handshake counts as input */
+	uv_update_time(&client->loop);
+	if (client->silence_max_ms > 0 && !client->is_closing)
+		(void)uv_timer_start(&client->watch, watch_cb, WATCH_INTERVAL_MS,
+		                     WATCH_INTERVAL_MS);
+}
+
 /* Run the event loop until the current operation completes. Operations in net.h have their own
  * timeouts, so this always returns. */
 static void run_until_done(struct dist_client *client)
 {
 	while (!client->done)
 		(void)uv_run(&client->loop, UV_RUN_ONCE);
+	(void)uv_timer_stop(&client->watch);
 }
 
 static enum status open_net(struct dist_client *client, const struct dist_client_config *config,
@@ -119,20 +173,6 @@ err_loop:
 	return st;
 }
 
-static void closed_cb(void *arg)
-{
-	((struct dist_client *)arg)->is_closed = true;
-}
-
-/* Fails the operation in progress, and all later ones. */
-static void close_net(struct dist_client *client)
-{
-	if (client->is_closing)
-		return;
-	client->is_closing = true;
-	net_close(client->net, closed_cb, client);
-}
-
 void dist_client_close(struct dist_client *client)
 {
 	if (client == NULL)
@@ -148,55 +188,58 @@ void dist_client_close(struct dist_client *client)
 	free(client);
 }
 
+void dist_client_limit_silence(struct dist_client *client, unsigned limit_ms)
+{
+	client->silence_max_ms = limit_ms;
+}
+
+bool dist_client_has_given_up(const struct dist_client *client)
+{
+	return client->is_closing;
+}
+
 struct ping_context {
 	struct dist_client *client;
+	const char *node;
+	uint64_t sent_ms;
 	bool pong;
 };
 
+/* One attempt to connect allows DNS, EPMD and TCP less than a second each, which a busy host can
+ * miss. So a client that limits silence tries again until that limit. */
 static void ping_cb(void *arg, bool pong)
 {
 	struct ping_context *p = arg;
+	struct dist_client *client = p->client;
+	const uint64_t now_ms = uv_now(&client->loop);
+	const bool has_timed_out = !pong && now_ms - p->sent_ms >= REFUSAL_MAX_MS;
 
+	if (has_timed_out && client->silence_max_ms > 0 && !client->is_closing) {
+		p->sent_ms = now_ms;
+		net_ping(client->net, p->node, ping_cb, p);
+		return;
+	}
 	p->pong = pong;
-	p->client->done = true;
+	client->done = true;
 }
 
 bool dist_client_ping(struct dist_client *client, const char *node)
 {
-	struct ping_context p = {client, false};
+	struct ping_context p = {.client = client, .node = node};
 
-	client->done = false;
+	begin_operation(client);
+	p.sent_ms = uv_now(&client->loop);
 	net_ping(client->net, node, ping_cb, &p);
 	run_until_done(client);
 	return p.pong;
 }
 
-static void ignore_pong(void *, bool)
+/* Unlike a call, a ping is safe to repeat. */
+static bool connect_patiently(struct dist_client *client, const char *node)
 {
-}
-
-/* Silence is counted in runs of this timer instead of being read from the clock, so the time in
- * which a busy host did not run this process does not count. Any input is a sign of life, because a
- * pong can be queued behind a large result. */
-static void watch_cb(uv_timer_t *timer)
-{
-	struct dist_client *client = timer->data;
 	struct net_link_status link;
 
-	if (net_list_links(client->net, &link, 1) == 1 && link.bytes_in + 1 != client->received) {
-		client->received = link.bytes_in + 1; /* the handshake counts as well */
-		client->silence_ms = 0;
-		net_ping(client->net, link.node, ignore_pong, NULL);
-		return;
-	}
-	client->silence_ms += WATCH_INTERVAL_MS;
-	if (client->silence_ms >= client->silence_max_ms && !client->done)
-		close_net(client);
-}
-
-void dist_client_limit_silence(struct dist_client *client, unsigned limit_ms)
-{
-	client->silence_max_ms = limit_ms;
+	return net_list_links(client->net, &link, 1) == 1 || dist_client_ping(client, node);
 }
 
 struct rpc_context {
@@ -222,16 +265,13 @@ enum status dist_client_rpc(struct dist_client *client, const struct dist_client
 	enum status st;
 	size_t used;
 
+	if (client->silence_max_ms > 0 && !connect_patiently(client, call->node))
+		return client->is_closing ? ST_TIMEOUT : ST_CLOSED;
 	buf_init(&r.result, RESULT_MAX);
-	client->done = false;
-	uv_update_time(&client->loop);
-	if (client->silence_max_ms > 0 && !client->is_closing)
-		(void)uv_timer_start(&client->watch, watch_cb, WATCH_INTERVAL_MS,
-		                     WATCH_INTERVAL_MS);
+	begin_operation(client);
 	net_rpc(client->net, call->node, call->module, call->function, call->args, timeout_ms,
 	        rpc_cb, &r);
 	run_until_done(client);
-	(void)uv_timer_stop(&client->watch);
 	st = client->is_closing ? ST_TIMEOUT : r.st;
 	if (st == ST_OK)
 		st = term_decode(arena, r.result.base, r.result.len, &used, ret);
@@ -264,7 +304,7 @@ enum status dist_client_epmd_names(struct dist_client *client, const char *host,
 {
 	struct names_context q = {.client = client, .ret = ret, .cap = cap};
 
-	client->done = false;
+	begin_operation(client);
 	net_epmd_names(client->net, host, names_cb, &q);
 	run_until_done(client);
 	if (!q.replied)

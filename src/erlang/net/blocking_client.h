@@ -37,15 +37,16 @@ CHECKED enum status dist_client_open(const struct dist_client_config *config,
 /* Close all connections, wait until they are closed and free the client, which may be NULL. */
 void dist_client_close(struct dist_client *client);
 
+/* Make the client ping the node while it waits, and give up once nothing has arrived for limit_ms.
+ * That covers a node that is frozen or cut off, and a name that does not resolve, whereas a node
+ * that is still working has a call's whole timeout. The client must talk to only one node. */
+void dist_client_limit_silence(struct dist_client *client, unsigned limit_ms);
+/* Return whether that has happened. All later operations then fail at once. */
+bool dist_client_has_given_up(const struct dist_client *client);
+
 /* Ping an Erlang node, like net_adm:ping/1, and wait for the result. Returns true if the node
  * replies. */
 bool dist_client_ping(struct dist_client *client, const char *node);
-
-/* Make dist_client_rpc() ping the node while it waits, and return ST_TIMEOUT once nothing has
- * arrived for limit_ms. That covers a node that is frozen or cut off, and a name that does not
- * resolve, whereas a node that is still working has the call's whole timeout. The client must call
- * only one node, and after ST_TIMEOUT all its calls fail at once. */
-void dist_client_limit_silence(struct dist_client *client, unsigned limit_ms);
 
 /* A remote call of module:function(args) on an Erlang node, for dist_client_rpc(). */
 struct dist_client_call {
@@ -57,8 +58,8 @@ struct dist_client_call {
 };
 
 /* Call a remote function, like rpc:call/5, and wait for the result, which is allocated from arena.
- * Returns ST_CLOSED if the connection fails or the call times out, and ST_NOMEM or ST_LIMIT if the
- * result cannot be stored. */
+ * Returns ST_CLOSED if the connection fails or the call times out, ST_TIMEOUT if the client has
+ * given up, and ST_NOMEM or ST_LIMIT if the result cannot be stored. */
 CHECKED enum status dist_client_rpc(struct dist_client *client, const struct dist_client_call *call,
                                     struct arena *arena, const struct term **ret);
 

@@ -4,23 +4,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "erlang/term/term.h"
-#include "lib/base/arena.h"
-#include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
-#include "node/cli/cli.h"
-#include "node/cli/remote.h"
 #include "node/cli/since.h"
+#include "node/cli/survey.h"
 
-enum { REQUEST_TIMEOUT_MS = 3000 };
+enum { DAY_MS = 86400000 };
 
-void node_lines_init(struct node_lines *list, const char *module, const char *function)
+void node_lines_init(struct node_lines *list)
 {
-	*list = (struct node_lines){.module = module,
-	                            .function = function,
-	                            .timeout_ms = REQUEST_TIMEOUT_MS,
-	                            .unreachable = json_array()};
+	*list = (struct node_lines){.unreachable = json_array()};
 	buf_init(&list->text, SIZE_MAX);
 }
 
@@ -31,41 +24,17 @@ void node_lines_close(struct node_lines *list)
 	buf_close(&list->text);
 }
 
-json_t *node_lines_members(const struct cli *c, const json_t *status)
+void node_lines_add(struct node_lines *list, const struct survey *survey)
 {
-	const struct node_config *v = &c->config.values;
-	const json_t *members = json_object_get(status, "members");
-	json_t *names = json_array();
-	const json_t *member;
-	size_t i;
-
-	json_array_foreach (members, i, member)
-		(void)json_array_append_new(names, json_text(json_get_str(member, "name")));
-	for (i = 0; json_array_size(members) == 0 && i < v->n_expected; i++)
-		(void)json_array_append_new(names, json_text(v->expected[i]));
-	return names;
-}
-
-void node_lines_query(struct node_lines *list, const struct cli *c, const char *node,
-                      const json_t *filter)
-{
-	char *text = json_dumps(filter, JSON_COMPACT);
-	const struct term *argument = NULL;
-	const struct remote_call call = {.node = node,
-	                                 .module = list->module,
-	                                 .function = list->function,
-	                                 .args = &argument,
-	                                 .n_args = 1,
-	                                 .timeout_ms = list->timeout_ms};
-	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
-
-	if (text != NULL)
-		argument = term_binary(&arena, text, strlen(text));
-	if (text != NULL && remote_call_once(c, &call, &list->text) == ST_OK)
-		list->responded++;
-	else
-		(void)json_array_append_new(list->unreachable, json_text(node));
-	free(text);
+	SURVEY_EACH (member, survey) {
+		if (member->is_skipped)
+			continue;
+		buf_bytes(&list->text, member->reply.base, member->reply.len);
+		if (member->outcome == SURVEY_REPLIED)
+			list->responded++;
+		else if (!json_has_str(list->unreachable, member->name))
+			(void)json_array_append_new(list->unreachable, json_text(member->name));
+	}
 }
 
 static int compare_lines(const void *a, const void *b)
@@ -76,13 +45,15 @@ static int compare_lines(const void *a, const void *b)
 	return memcmp(x->at, y->at, x->len < y->len ? x->len : y->len);
 }
 
-bool node_lines_sort(struct node_lines *list, size_t limit)
+bool node_lines_sort(struct node_lines *list)
 {
 	size_t count = 0;
 	size_t start = 0;
 
 	for (size_t i = 0; i < list->text.len; i++)
 		count += list->text.base[i] == '\n';
+	free(list->lines);
+	list->n = list->first = list->end = 0;
 	list->lines = calloc(count + 1, sizeof *list->lines);
 	if (list->lines == NULL)
 		return false;
@@ -93,8 +64,43 @@ bool node_lines_sort(struct node_lines *list, size_t limit)
 		start = i + 1;
 	}
 	qsort(list->lines, list->n, sizeof *list->lines, compare_lines);
-	list->first = list->n > limit ? list->n - limit : 0;
+	list->end = list->n;
 	return true;
+}
+
+void node_lines_select(struct node_lines *list, size_t skip, size_t limit)
+{
+	list->end = list->n > skip ? list->n - skip : 0;
+	list->first = list->end > limit ? list->end - limit : 0;
+}
+
+int64_t node_lines_time(const struct node_lines *list, size_t i)
+{
+	const size_t offset = strlen("{\"time\":\"");
+	char time[TIMESTAMP_SIZE] = "";
+	int64_t unix_ms;
+
+	if (list->lines[i].len >= offset + sizeof time)
+		memcpy(time, list->lines[i].at + offset, sizeof time - 1);
+	return timestamp_parse(time, &unix_ms) ? unix_ms : 0;
+}
+
+struct list_cut node_lines_cut(struct node_lines *list, const char *items)
+{
+	const int64_t oldest_ms = node_lines_time(list, list->first);
+	char time[TIMESTAMP_SIZE];
+	size_t skip = 0;
+
+	if (list->first > 0 && node_lines_time(list, list->first - 1) == oldest_ms) {
+		while (list->first + skip < list->n &&
+		       node_lines_time(list, list->first + skip) == oldest_ms)
+			skip++;
+		timestamp_format(oldest_ms + 1, time);
+		(void)snprintf(list->continuation, sizeof list->continuation, "%s~%zu", time, skip);
+	} else {
+		timestamp_format(oldest_ms, list->continuation);
+	}
+	return (struct list_cut){items, list->end - list->first, "--until", list->continuation};
 }
 
 void node_lines_add_gap(json_t *gaps, const char *why)
@@ -130,6 +136,28 @@ json_t *node_lines_parse_time(const char *flag, const char *value)
 	              "2026-11-22T03:10:00 (UTC)\n",
 	              flag, value);
 	return NULL;
+}
+
+json_t *node_lines_parse_until(const char *value, size_t *ret_skip)
+{
+	const char *tilde = ret_skip == NULL ? NULL : strchr(value, '~');
+	char time[TIMESTAMP_SIZE];
+	int64_t unix_ms;
+
+	if (ret_skip != NULL)
+		*ret_skip = 0;
+	if (tilde != NULL && tilde - value == TIMESTAMP_SIZE - 1) {
+		json_auto_t *skip =
+		    node_lines_parse_number("--until TIME~", tilde + 1, 1, NODE_LINES_LIMIT_MAX);
+
+		*ret_skip = (size_t)json_integer_value(skip);
+		(void)snprintf(time, sizeof time, "%.*s", TIMESTAMP_SIZE - 1, value);
+		return skip == NULL ? NULL : node_lines_parse_time("--until", time);
+	}
+	if (!cli_parse_date(value, &unix_ms))
+		return node_lines_parse_time("--until", value);
+	timestamp_format(unix_ms + DAY_MS, time);
+	return json_string(time);
 }
 
 json_t *node_lines_parse_number(const char *flag, const char *value, int min, int max)

@@ -4,39 +4,47 @@
 #define NODE_CLI_NODE_LINES_H
 
 #include "lib/base/buf.h"
+#include "lib/base/calendar.h"
 #include "lib/base/json.h"
+#include "node/cli/text_table.h"
 
-struct cli;
+struct survey;
 
-/* The responses of the nodes queried so far. */
+enum { NODE_LINES_LIMIT_MAX = 10000 }; /* no node returns more lines from one source */
+
+/* The replies so far. The lines from `first` up to `end` are selected. */
 struct node_lines {
-	const char *module; /* the function that returns a node's lines; borrowed */
-	const char *function;
-	int timeout_ms; /* for each node; may be raised before the first query */
 	struct buf text;
 	struct bytes_view *lines; /* in text, oldest first; set by node_lines_sort(); owned */
-	size_t first;             /* earlier lines exceed the limit */
 	size_t n;
-	json_t *unreachable; /* names of the nodes that did not respond; owned */
+	size_t first;
+	size_t end;
+	json_t *unreachable; /* names of the nodes that left any question unanswered; owned */
 	size_t responded;
+	char continuation[TIMESTAMP_SIZE + 24]; /* see node_lines_cut() */
 };
 
-/* Initialize an empty list for module:function(Filter). Release it with node_lines_close(). */
-void node_lines_init(struct node_lines *list, const char *module, const char *function);
-/* Free the responses. */
+/* Initialize an empty list. Release it with node_lines_close(). */
+void node_lines_init(struct node_lines *list);
+/* Free the replies. */
 void node_lines_close(struct node_lines *list);
 
-/* Return a new array with the names of the members in status, which is from remote_local_status(),
- * or, if the local node is down, of the configured ones. */
-json_t *node_lines_members(const struct cli *c, const json_t *status);
+/* Add the replies to the latest question of a survey. This invalidates `lines`. */
+void node_lines_add(struct node_lines *list, const struct survey *survey);
 
-/* Add the lines of one node that match filter, or record that the node did not respond. */
-void node_lines_query(struct node_lines *list, const struct cli *c, const char *node,
-                      const json_t *filter);
+/* Sort the lines, each of which starts with its time, and select all. Returns false if out of
+ * memory. */
+bool node_lines_sort(struct node_lines *list);
+/* Select the latest `limit` lines that precede the latest `skip`. */
+void node_lines_select(struct node_lines *list, size_t skip, size_t limit);
 
-/* Sort the lines, each of which starts with its time, and select the latest `limit`. Call it once.
- * Returns false if out of memory. */
-bool node_lines_sort(struct node_lines *list, size_t limit);
+/* Return the Unix time of line i in milliseconds, or 0 if it has none. */
+int64_t node_lines_time(const struct node_lines *list, size_t i);
+
+/* Describe a selection that is not empty, with the --until that selects exactly the earlier lines.
+ * If the cut divides the lines of one millisecond, its value is TIME~SKIP, which leaves out the
+ * latest SKIP lines before TIME. The result borrows from list. */
+struct list_cut node_lines_cut(struct node_lines *list, const char *items);
 
 /* Add a node's reason why records may be missing to an array, unless it is NULL or there already.
  */
@@ -46,6 +54,9 @@ void node_lines_report_gaps(const json_t *gaps, const char *records);
 
 /* Return the value of an option as a new timestamp string, or NULL after printing an error. */
 json_t *node_lines_parse_time(const char *flag, const char *value);
+/* Like that for --until, where a date includes its day. Unless ret_skip is NULL, the value may be
+ * from node_lines_cut(). */
+json_t *node_lines_parse_until(const char *value, size_t *ret_skip);
 /* Return the value of an option as a new integer, or NULL after printing an error. */
 json_t *node_lines_parse_number(const char *flag, const char *value, int min, int max);
 

@@ -64,19 +64,6 @@ struct dist_client *remote_open_for(const struct cli *c, const char *node)
 	return open_client(c, has_loopback_host(node) ? node : c->config.values.node_name);
 }
 
-enum status remote_call_once(const struct cli *c, const struct remote_call *call, struct buf *ret)
-{
-	struct dist_client *client = remote_open_for(c, call->node);
-	enum status st;
-
-	if (client == NULL)
-		return ST_CLOSED;
-	dist_client_limit_silence(client, REMOTE_SILENCE_MS);
-	st = remote_call_text(client, call, ret);
-	dist_client_close(client);
-	return st;
-}
-
 static bool is_ok_tuple(const struct term *t)
 {
 	return term_type(t) == TERM_TUPLE && term_tuple_size(t) == 2 &&
@@ -117,6 +104,15 @@ json_t *remote_local_status(struct cli *c)
 	if (cli_request(c, &request, &a) != CLI_OK)
 		return NULL;
 	return json_parse(buf_view(&a.out));
+}
+
+int remote_check_local(struct cli *c)
+{
+	const struct control_request request = {c->config.values.data_dir, "ping", NULL, 0,
+	                                        REMOTE_SILENCE_MS};
+	AUTO_CONTROL_RESULT response = {0};
+
+	return cli_request(c, &request, &response);
 }
 
 void remote_node_name(const struct cli *c, const char *name, char *ret, size_t cap)

@@ -38,15 +38,14 @@ struct remote_call {
 CHECKED enum status remote_call_text(struct dist_client *client, const struct remote_call *call,
                                      struct buf *ret);
 
-/* Like remote_call_text(), over a connection of its own. Unlike a shared client, this also reaches
- * all nodes of a cluster that runs on several loopback addresses. Returns ST_TIMEOUT if the node
- * does not even answer pings for REMOTE_SILENCE_MS. Commands use it through survey.h. */
-CHECKED enum status remote_call_once(const struct cli *c, const struct remote_call *call,
-                                     struct buf *ret);
-
 /* Fetch the cluster status from the local node, to learn the members. The caller owns the result.
  * Returns NULL on failure; a failed request has already been reported to the user. */
 json_t *remote_local_status(struct cli *c);
+
+/* Ping the local node. Returns CLI_OK, or CLI_DOWN after printing why it did not answer within
+ * REMOTE_SILENCE_MS. A command that only reports calls this before a request with a long timeout.
+ */
+int remote_check_local(struct cli *c);
 
 /* Expand name to a full node name in ret. A name such as "erlmcp@host" is copied unchanged; a bare
  * host name gets the part before the "@" from the local node's name. */

@@ -4,8 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "erlang/net/blocking_client.h"
+#include "erlang/term/term.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
+#include "lib/os/clock.h"
 #include "lib/os/thread.h"
 #include "node/cli/cli.h"
 #include "node/cli/status.h"
@@ -14,7 +17,7 @@ enum { PROMPT_STATUS_MS = 300, PROBE_TIMEOUT_MS = 10000 };
 
 /* A call to one member, on a thread of its own. */
 struct question {
-	const struct cli *cli;
+	const struct survey *survey;
 	struct survey_member *member;
 	struct remote_call call;
 	pthread_t thread;
@@ -27,8 +30,20 @@ static void *ask_member(void *arg)
 {
 	const struct question *question = arg;
 	struct survey_member *member = question->member;
-	const enum status st = remote_call_once(question->cli, &question->call, &member->reply);
+	enum status st = ST_CLOSED;
 
+	if (member->client == NULL)
+		member->client = remote_open_for(question->survey->cli, member->name);
+	member->sent_us = clock_us(CLOCK_BOOTTIME);
+	if (member->client != NULL) {
+		dist_client_limit_silence(member->client, REMOTE_SILENCE_MS);
+		st = remote_call_text(member->client, &question->call, &member->reply);
+	}
+	member->received_us = clock_us(CLOCK_BOOTTIME);
+	if (st != ST_OK || !question->survey->keeps_connections) {
+		dist_client_close(member->client);
+		member->client = NULL;
+	}
 	member->has_timed_out = st == ST_TIMEOUT;
 	if (st == ST_OK)
 		member->outcome = SURVEY_REPLIED;
@@ -52,7 +67,7 @@ size_t survey_ask(struct survey *survey, const struct remote_call *call)
 			continue;
 		n_asked++;
 		buf_reset(&member->reply);
-		*question = (struct question){.cli = survey->cli, .member = member, .call = *call};
+		*question = (struct question){.survey = survey, .member = member, .call = *call};
 		question->call.node = member->name;
 		if (member->argument != NULL) {
 			question->call.args = &member->argument;
@@ -69,6 +84,14 @@ size_t survey_ask(struct survey *survey, const struct remote_call *call)
 	}
 	free(questions);
 	return n_replies;
+}
+
+const struct term *survey_json_argument(struct arena *arena, const json_t *value)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	json_write(&text, json_deep_copy(value));
+	return term_binary(arena, text.base, text.len);
 }
 
 /* --- The members ----------------------------------------------------------------------------- */
@@ -197,6 +220,7 @@ int survey_connect_local(struct cli *c)
 void survey_close(struct survey *survey)
 {
 	for (size_t i = 0; i < survey->n; i++) {
+		dist_client_close(survey->members[i].client);
 		free(survey->members[i].name);
 		buf_close(&survey->members[i].reply);
 	}

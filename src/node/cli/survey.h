@@ -17,6 +17,7 @@
 #include "lib/base/json.h"
 #include "node/cli/remote.h"
 
+struct arena;
 struct cli;
 
 /* What became of the latest question to a member. */
@@ -36,6 +37,9 @@ struct survey_member {
 	enum survey_outcome outcome;
 	bool has_timed_out; /* it is silent, and did not simply refuse the connection */
 	struct buf reply;   /* the Text of {ok, Text}; empty unless SURVEY_REPLIED */
+	int64_t sent_us;    /* CLOCK_BOOTTIME at which the call began */
+	int64_t received_us;
+	struct dist_client *client; /* private */
 };
 
 /* The members to ask, and their latest replies. It owns all of that. */
@@ -44,6 +48,9 @@ struct survey {
 	json_t *status; /* of the local node; NULL if that is down or silent, or was not asked */
 	struct survey_member *members;
 	size_t n;
+	/* Later questions reuse the connections, so that each takes one round trip. Set it only if
+	 * they follow at once, because nothing serves a connection in between. */
+	bool keeps_connections;
 };
 
 #define AUTO_SURVEY __attribute__((cleanup(survey_close))) struct survey
@@ -72,6 +79,9 @@ void survey_close(struct survey *survey);
 /* Make the call, whose node is ignored, on all members that are neither skipped nor silent, and
  * wait for them. Returns the number of replies. */
 size_t survey_ask(struct survey *survey, const struct remote_call *call);
+
+/* Return the text of value as a binary in arena, which is how functions take a filter. */
+const struct term *survey_json_argument(struct arena *arena, const json_t *value);
 
 /* Return whether the member has left its latest question unanswered, for whatever reason. */
 bool survey_is_missing(const struct survey_member *member);

@@ -134,6 +134,10 @@ static void read_member(void *arg, int fd)
 	const bool local = strcmp(source->node, source->cli->config.values.node_name) == 0;
 	struct dist_client *client = local ? NULL : remote_open_for(source->cli, source->node);
 
+	if (local && remote_check_local(source->cli) != CLI_OK)
+		return;
+	if (client != NULL)
+		dist_client_limit_silence(client, REMOTE_SILENCE_MS);
 	for (const struct part *part = parts; part < parts + N_PARTS; part++) {
 		AUTO_BUF text = buf_with_limit(FILE_MAX);
 		const enum status st = local ? fetch_local_part(source->cli, part, &text)
@@ -389,19 +393,18 @@ static int write_new_archive(struct cli *c, const char *path, bool *ret_complete
 	return error;
 }
 
-int bug_report_command(struct cli *c, int argc, char **argv)
+int bug_report_command(struct cli *c, int, char **)
 {
 	const int code = cli_load_config(c, CLI_LOAD_CONNECT);
 	bool complete = true;
-	const int error = code == CLI_OK ? write_new_archive(c, argv[0], &complete) : 0;
+	const int error = code == CLI_OK ? write_new_archive(c, c->args[0], &complete) : 0;
 
-	(void)argc;
 	if (error != 0)
 		(void)fprintf(stderr, "%s: cannot write %s: %s; choose another path\n", c->program,
-		              argv[0], strerror(error));
+		              c->args[0], strerror(error));
 	else if (code == CLI_OK)
-		(void)printf("Wrote %s. Inspect it before you share it: tar -xvf %s\n", argv[0],
-		             argv[0]);
+		(void)printf("Wrote %s. Inspect it before you share it: tar -xvf %s\n", c->args[0],
+		             c->args[0]);
 	config_close(&c->config);
 	return error != 0 || !complete ? CLI_FAILED : code;
 }

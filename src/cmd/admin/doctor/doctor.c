@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "cmd/admin/doctor/internal.h"
@@ -21,7 +22,6 @@
 #include "lib/os/public_log.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/format.h"
-#include "node/cli/remote.h"
 #include "node/cli/start_settings.h"
 #include "node/cli/status.h"
 
@@ -33,7 +33,8 @@ enum {
 	PING_TIMEOUT_MS = 1000,   /* for pinging the local node */
 	STATUS_TIMEOUT_MS = 1500, /* for the ping and the status query together */
 	TOTAL_TIMEOUT_MS = 4300,  /* for all checks, so that the command finishes within 5 s */
-	PEER_ROUND_TRIPS = 14,    /* added to that, because checking a peer takes this many */
+	SILENCE_MS = 2300,        /* from the start, so that frozen members cost less than 3 s */
+	PEER_ROUND_TRIPS = 14,    /* added to both, because checking a peer takes this many */
 	REORDER_WAIT_MS = 300, /* longest time a finding is held back to keep the output in order */
 	STATUS_MAX_AGE_MS = 1000, /* the node's status is fetched again once it is this old */
 };
@@ -65,11 +66,7 @@ static const struct check {
      ONCE},
     {"keys", doctor_check_keys, {"timed out checking API keys", "try again"}, ONCE},
     {"upstreams", doctor_check_upstreams, {"timed out checking upstreams", "try again"}, ONCE},
-    {"names",
-     doctor_check_dns,
-     {"DNS lookup timed out",
-      "check that the DNS server is up and reachable; the host names are not the cause"},
-     EACH_EXPECTED},
+    {"names", doctor_check_dns, {"DNS lookup timed out", DOCTOR_DNS_REMEDY}, EACH_EXPECTED},
     {"ports",
      doctor_check_ports,
      {"timed out checking ports", "check the kernel log (dmesg)"},
@@ -80,10 +77,7 @@ static const struct check {
                                           "none is running) or port 4369 is blocked"},
      ONCE},
     {"timing", doctor_check_timing, {"timed out checking the timing", "try again"}, ONCE},
-    {"peers",
-     doctor_check_peer,
-     {"not responding", "start the host, or restore connectivity to it (RB-010)"},
-     EACH_MEMBER},
+    {"peers", doctor_check_peer, {"not responding", DOCTOR_PEER_REMEDY}, EACH_MEMBER},
 };
 
 enum { N_CHECKS = ARRAY_LEN(checks) };
@@ -224,12 +218,6 @@ static void run_task(void *arg, int fd)
 
 	d.findings = json_array();
 	d.check = t->check->name;
-	/* EPMD has no TLS, so its check must not fail for the certificate. Each task has its own
-	 * process. */
-	if (strcmp(d.check, "epmd") == 0)
-		d.cli->config.values.dist_tls_cert_file[0] = '\0';
-	if (t->check->scope == EACH_MEMBER || strcmp(d.check, "epmd") == 0)
-		d.client = remote_open(d.cli);
 	d.target_node = t->target_node;
 	t->check->run(&d);
 	json_array_foreach (d.findings, i, f)
@@ -461,12 +449,13 @@ static void recheck_node_state(struct doctor *d, int64_t fetched_ms)
 	}
 }
 
-static void run_checks(struct doctor *d)
+/* start_ms is from before the configuration was loaded, which can wait for DNS. */
+static void run_checks(struct doctor *d, int64_t start_ms)
 {
 	const int64_t deadline_ms = clock_ms(CLOCK_MONOTONIC) + TOTAL_TIMEOUT_MS;
 	struct task tasks[TASKS_MAX];
 	int64_t fetched_ms;
-	int64_t rtt_us;
+	int64_t travel_ms;
 	size_t n;
 
 	d->status = fetch_local_status(d->cli);
@@ -475,8 +464,11 @@ static void run_checks(struct doctor *d)
 	d->different_settings = d->node_up ? start_settings_diagnose(d->cli) : NULL;
 	d->reachable_voters = 0;
 	n = make_tasks(tasks, d);
-	rtt_us = json_get_int(json_object_get(d->status, "timing"), "rtt_us");
-	run_tasks(d, tasks, n, deadline_ms + PEER_ROUND_TRIPS * rtt_us / 1000);
+	travel_ms =
+	    PEER_ROUND_TRIPS * json_get_int(json_object_get(d->status, "timing"), "rtt_us") / 1000;
+	d->silence_ms =
+	    (unsigned)(SILENCE_MS - MIN(fetched_ms - start_ms, PING_TIMEOUT_MS) + travel_ms);
+	run_tasks(d, tasks, n, deadline_ms + travel_ms);
 	d->reachable_voters += d->node_up;
 	if (find_obstacle(d, "peers") != NULL)
 		d->reachable_voters = (unsigned)json_get_int(d->status, "reachable");
@@ -498,7 +490,7 @@ void doctor_print_public(struct cli *c, struct buf *b)
 	const json_t *finding;
 	size_t i;
 
-	run_checks(&d);
+	run_checks(&d, clock_ms(CLOCK_MONOTONIC));
 	json_array_foreach (d.all_findings, i, finding)
 		buf_printf(b, "%-8s%-14s%s\n", json_get_str(finding, "level"),
 		           json_get_str(finding, "check"), json_get_str(finding, "text"));
@@ -507,15 +499,16 @@ void doctor_print_public(struct cli *c, struct buf *b)
 	json_decref(d.all_findings);
 }
 
-int doctor_show(struct cli *c, int argc, char **argv)
+int doctor_show(struct cli *c, int, char **)
 {
 	struct doctor d = {
-	    .cli = c, .all_findings = json_array(), .json = cli_has_flag(argc, argv, "--json")};
+	    .cli = c, .all_findings = json_array(), .json = cli_flag_is_set(c, "--json")};
+	const int64_t start_ms = clock_ms(CLOCK_MONOTONIC);
 	int code = cli_load_config(c, CLI_LOAD_DIAGNOSE);
 
 	/* If the configuration could not be loaded, cli_load_config() has printed the error. */
 	if (code == CLI_OK && d.all_findings != NULL) {
-		run_checks(&d);
+		run_checks(&d, start_ms);
 		code = print_summary(&d);
 	} else {
 		code = DOCTOR_FAILURE;

@@ -6,8 +6,6 @@
 #include "lib/base/json.h"
 #include "node/cli/cli.h"
 
-struct dist_client;
-
 /* State of one `erlmcp-admin doctor` run. Each child process works on its own copy. */
 struct doctor {
 	struct cli *cli;
@@ -22,8 +20,7 @@ struct doctor {
 	bool node_up;         /* the local node responds */
 	json_t *status;       /* the local node's `explain` output, or NULL if it is down; owned */
 	json_t *different_settings; /* from start_settings_diagnose(), or NULL; owned */
-	struct dist_client
-	    *client; /* client for querying peers, or NULL if it could not be opened */
+	unsigned silence_ms; /* how long to wait for a node or name server that sends nothing */
 	unsigned reachable_voters; /* voters that responded, including the local node */
 };
 
@@ -42,6 +39,9 @@ struct doctor_timeout_finding {
 	const char *text;
 	const char *remedy;
 };
+#define DOCTOR_PEER_REMEDY "start the host, or restore connectivity to it (RB-010)"
+#define DOCTOR_DNS_REMEDY \
+	"check that the DNS server is up and reachable; the host names are not the cause"
 #define DOCTOR_DISK_STALL "the data directory's file system is not responding"
 #define DOCTOR_DISK_STALL_REMEDY                                                         \
 	"check the mount, the file server and the kernel log (dmesg); the node catches " \

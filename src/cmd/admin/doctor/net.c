@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
@@ -21,6 +22,7 @@
 #include "lib/base/json_text.h"
 #include "lib/net/socket.h"
 #include "lib/os/lockfile.h"
+#include "lib/os/thread.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
 #include "node/cli/status.h"
@@ -53,6 +55,40 @@ static const char *host_of(const char *node)
 }
 
 /* --- DNS ------------------------------------------------------------------------------------- */
+
+struct lookup {
+	const char *host;
+	struct addrinfo *found;
+	int code;
+};
+
+static void *run_lookup(void *arg)
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+	struct lookup *lookup = arg;
+
+	lookup->code = getaddrinfo(lookup->host, NULL, &hints, &lookup->found);
+	return NULL;
+}
+
+/* Like getaddrinfo(), but returns EAI_INPROGRESS if no name server responds in time. The lookup is
+ * then left to end with the check's process. */
+static int resolve_host(const struct doctor *d, const char *host, struct addrinfo **ret)
+{
+	struct lookup *lookup = xcalloc(1, sizeof *lookup);
+	pthread_t thread;
+	int code;
+
+	lookup->host = host;
+	if (thread_start(&thread, run_lookup, lookup) != 0)
+		(void)run_lookup(lookup);
+	else if (!thread_join_within(thread, d->silence_ms))
+		return EAI_INPROGRESS;
+	*ret = lookup->found;
+	code = lookup->code;
+	free(lookup);
+	return code;
+}
 
 /* Return the time since the local node last had contact with a peer, or -1 if it never had or is
  * not running. */
@@ -105,7 +141,10 @@ static void report_dns_failure(struct doctor *d, const char *node, int gai_code)
 	const double idle = peer_idle_ms(d, node);
 	char duration[32];
 
-	if (idle >= 0)
+	if (gai_code == EAI_INPROGRESS)
+		doctor_report(d, DOCTOR_FAILURE, DOCTOR_DNS_REMEDY, "%s: DNS lookup timed out",
+		              node);
+	else if (idle >= 0)
 		doctor_report(
 		    d, DOCTOR_FAILURE,
 		    "the host is down or disconnected: start it, or restore connectivity to it",
@@ -140,10 +179,9 @@ static void list_addresses(const struct addrinfo *found, struct buf *b)
 void doctor_check_dns(struct doctor *d)
 {
 	const char *node = d->target_node;
-	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
 	const double begin = now_ms(CLOCK_MONOTONIC);
 	struct addrinfo *found = NULL;
-	const int st = getaddrinfo(host_of(node), NULL, &hints, &found);
+	const int st = resolve_host(d, host_of(node), &found);
 	const double elapsed_ms = now_ms(CLOCK_MONOTONIC) - begin;
 	union address numeric;
 	AUTO_BUF addresses = buf_with_limit((size_t)ADDRESS_LIST_MAX * (ADDRESS_TEXT_MAX + 2));
@@ -299,14 +337,24 @@ void doctor_check_ports(struct doctor *d)
  * is unreachable. */
 static int lookup_port_on_host(struct doctor *d, const char *host, const char *node)
 {
+	/* EPMD has no TLS, so a lookup must not fail for the certificate. */
+	const struct dist_client_config config = {.name = "doctor@127.0.0.1",
+	                                          .cookie = "unused",
+	                                          .epmd_port =
+	                                              (uint16_t)d->cli->config.values.epmd_port};
 	struct net_epmd_entry *names = xcalloc(NAMES_MAX, sizeof *names);
 	const size_t len = strcspn(node, "@");
+	struct dist_client *client = NULL;
+	char error[NET_ERROR_MAX];
 	size_t n = 0;
 	int port = -1;
 
-	if (d->client != NULL &&
-	    dist_client_epmd_names(d->client, host, names, NAMES_MAX, &n) == ST_OK)
-		port = 0;
+	if (dist_client_open(&config, &client, error, sizeof error) == ST_OK) {
+		dist_client_limit_silence(client, d->silence_ms);
+		if (dist_client_epmd_names(client, host, names, NAMES_MAX, &n) == ST_OK)
+			port = 0;
+	}
+	dist_client_close(client);
 	for (size_t i = 0; i < n && port == 0; i++) {
 		if (strlen(names[i].name) == len && strncmp(names[i].name, node, len) == 0)
 			port = names[i].port;
@@ -335,6 +383,7 @@ void doctor_check_epmd(struct doctor *d)
 		              v->dist_listen_min);
 		return;
 	}
+	d->silence_ms /= 2; /* for each of the two attempts */
 	port = lookup_port(d, v->node_name);
 	if (port < 0)
 		port = lookup_port_on_host(d, "127.0.0.1", v->node_name);
@@ -406,27 +455,27 @@ static enum status probe_address(const union address *to, int timeout_ms)
 }
 
 /* Test a TCP connection to host. Like a node, try its addresses until one accepts. */
-static enum status probe_host(const char *host, int port)
+static enum status probe_host(const struct doctor *d, const char *host, int port)
 {
-	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+	const int timeout_ms = MIN(CONNECT_TIMEOUT_MS, (int)d->silence_ms);
 	enum status st = ST_NOT_FOUND;
 	struct address_list list;
 	struct addrinfo *found;
 
-	if (getaddrinfo(host, NULL, &hints, &found) != 0)
+	if (resolve_host(d, host, &found) != 0)
 		return st;
 	address_list_from_addrinfo(found, &list);
 	freeaddrinfo(found);
 	for (unsigned i = 0; i < list.n && st != ST_OK; i++) {
 		address_set_port(&list.addrs[i], (uint16_t)port);
-		st = probe_address(&list.addrs[i], CONNECT_TIMEOUT_MS / (int)list.n);
+		st = probe_address(&list.addrs[i], timeout_ms / (int)list.n);
 	}
 	return st;
 }
 
 /* Fetch a peer's status, which the caller owns, or return NULL on failure. *ret_ping_ok is true if
  * the cookies match and small packets arrive. *ret_ahead_ms is the peer's wall clock minus ours. */
-static json_t *fetch_peer_status(struct doctor *d, const char *node, bool *ret_ping_ok,
+static json_t *fetch_peer_status(struct dist_client *client, const char *node, bool *ret_ping_ok,
                                  double *ret_ahead_ms)
 {
 	struct remote_call call = {.node = node,
@@ -445,12 +494,12 @@ static json_t *fetch_peer_status(struct doctor *d, const char *node, bool *ret_p
 	buf_init(&b, RESPONSE_MAX);
 	json = term_atom(&arena, "json");
 	call.args = &json;
-	*ret_ping_ok = dist_client_ping(d->client, node);
+	*ret_ping_ok = dist_client_ping(client, node);
 	if (!*ret_ping_ok)
 		/* the ping also keeps connection setup out of the clock measurement */
 		goto out;
 	begin = now_ms(CLOCK_REALTIME);
-	if (remote_call_text(d->client, &call, &b) == ST_OK) {
+	if (remote_call_text(client, &call, &b) == ST_OK) {
 		end = now_ms(CLOCK_REALTIME);
 		status = json_parse(buf_view(&b));
 		*ret_ahead_ms = (double)json_get_int(json_object_get(status, "clock"), "wall_ms") -
@@ -520,14 +569,10 @@ static void report_mtu_problem(struct doctor *d, const char *node, int port)
 	              node, p.path_mtu, p.local_mtu);
 }
 
-/* Check one peer's connectivity, handshake, version and clock. Returns true if it responds. */
-static bool probe_peer(struct doctor *d, const char *node)
+/* Returns false after reporting why the peer's port, from lookup_port(), cannot be reached. */
+static bool check_peer_port(struct doctor *d, const char *node, int port)
 {
-	const int port = lookup_port(d, node);
-	double ahead_ms = 0;
-	bool ping_ok = false;
 	enum status st;
-	json_t *status;
 
 	if (port < 0 && is_up_behind_cut(d, node)) {
 		doctor_report(d, DOCTOR_FAILURE,
@@ -546,7 +591,12 @@ static bool probe_peer(struct doctor *d, const char *node)
 		              node);
 		return false;
 	}
-	st = probe_host(host_of(node), port);
+	st = probe_host(d, host_of(node), port);
+	if (st == ST_NOT_FOUND) {
+		doctor_report(d, DOCTOR_FAILURE, DOCTOR_PEER_REMEDY,
+		              "%s: its name does not resolve", node);
+		return false;
+	}
 	if (st != ST_OK) {
 		doctor_report(
 		    d, DOCTOR_FAILURE,
@@ -556,9 +606,27 @@ static bool probe_peer(struct doctor *d, const char *node)
 		                     : "refuses connections");
 		return false;
 	}
-	status = fetch_peer_status(d, node, &ping_ok, &ahead_ms);
+	return true;
+}
+
+/* Check one peer's connectivity, handshake, version and clock. Returns true if it responds. */
+static bool probe_peer(struct doctor *d, struct dist_client *client, const char *node)
+{
+	const int port = lookup_port(d, node);
+	double ahead_ms = 0;
+	bool ping_ok = false;
+	json_t *status;
+
+	if (!check_peer_port(d, node, port))
+		return false;
+	dist_client_limit_silence(client, d->silence_ms);
+	status = fetch_peer_status(client, node, &ping_ok, &ahead_ms);
 	if (status == NULL && ping_ok) {
 		report_mtu_problem(d, node, port);
+		return false;
+	}
+	if (status == NULL && dist_client_has_given_up(client)) {
+		doctor_report(d, DOCTOR_FAILURE, DOCTOR_PEER_REMEDY, "%s: not responding", node);
 		return false;
 	}
 	if (status == NULL) {
@@ -582,6 +650,7 @@ void doctor_check_peer(struct doctor *d)
 {
 	const char *peer = d->target_node;
 	const json_t *votes = json_object_get(d->status, "votes");
+	struct dist_client *client;
 	const json_t *m;
 	size_t i;
 
@@ -589,12 +658,14 @@ void doctor_check_peer(struct doctor *d)
 		doctor_report(d, DOCTOR_OK, NULL, "this node has no peers");
 		return;
 	}
-	if (d->client == NULL) {
+	client = remote_open_for(d->cli, peer);
+	if (client == NULL) {
 		doctor_report(d, DOCTOR_FAILURE, "see above", "cannot query %s from this host",
 		              peer);
 		return;
 	}
-	d->reachable_voters = probe_peer(d, peer);
+	d->reachable_voters = probe_peer(d, client, peer);
+	dist_client_close(client);
 	/* A standby does not count toward the quorum. */
 	if (votes != NULL && d->reachable_voters) {
 		d->reachable_voters = 0;

@@ -102,6 +102,15 @@ static int parse_header(struct incident *s, const json_t *j)
 	return at;
 }
 
+size_t incident_count_visible(const struct incident *s)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < s->n_events; i++)
+		n += incident_event_is_visible(s, &s->events[i]);
+	return n;
+}
+
 const char *incident_node_missing(const struct incident *s, size_t node)
 {
 	const struct record_gap *gap = &s->nodes[node].gap;
@@ -133,7 +142,12 @@ static void add_record(struct incident *s, size_t node, json_t *j)
 	struct incident_event *e;
 
 	if (!json_is_string(json_object_get(j, "event")) ||
-	    !json_is_integer(json_object_get(j, "boot_us")) || !reserve_event(s)) {
+	    !json_is_integer(json_object_get(j, "boot_us"))) {
+		json_decref(j);
+		return;
+	}
+	if (!reserve_event(s)) {
+		s->is_cut = true;
 		json_decref(j);
 		return;
 	}
@@ -172,6 +186,7 @@ int incident_add_events(struct incident *s, const struct buf *text, const char *
 	const int node =
 	    incident_find_or_add_node(s, recorded_name == NULL ? default_name : recorded_name);
 
+	s->is_cut |= node < 0;
 	if (node < 0)
 		return -1;
 	s->nodes[node].source = source;

@@ -65,6 +65,7 @@ struct incident {
 	int64_t wall_base_us; /* added to a reference time to get wall-clock time */
 	int64_t since_ms;     /* hide events before this Unix time */
 	int node_filter;      /* index of the only node to show, or -1 for all */
+	bool is_cut;          /* events or nodes were dropped, because there are too many */
 };
 
 /* Initialize an empty timeline. Release it with incident_close(). */
@@ -90,6 +91,9 @@ CHECKED enum status incident_sort(struct incident *s);
 /* Return true if an event passes the timeline's node and time filters. Bookkeeping records (types
  * "clock" and "seen") are always hidden. */
 bool incident_event_is_visible(const struct incident *s, const struct incident_event *e);
+
+/* Return the number of events that pass those filters. */
+size_t incident_count_visible(const struct incident *s);
 
 /* Return why a node reports that events of the timeline's period may be missing, or NULL. */
 const char *incident_node_missing(const struct incident *s, size_t node);

@@ -8,6 +8,7 @@
 #include "lib/base/json_text.h"
 #include "node/cli/format.h"
 #include "node/cli/terminal.h"
+#include "node/cli/text_table.h"
 
 enum {
 	TIMESTAMP_MAX = 32,
@@ -203,5 +204,9 @@ void incident_format_json(const struct incident *s, struct buf *b)
 	root = json_pack("{s:i, s:s, s:I, s:o, s:o}", "version", 2, "clock_of",
 	                 s->n_nodes == 0 ? "" : s->nodes[s->reference].name, "since_ms",
 	                 (json_int_t)s->since_ms, "nodes", nodes_json(s), "events", events);
+	if (s->is_cut)
+		(void)json_object_set_new(
+		    root, "cut",
+		    list_cut_encode(&(struct list_cut){.shown = incident_count_visible(s)}));
 	json_write_line(b, root);
 }

@@ -10,18 +10,16 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "cmd/admin/explain.h"
 #include "cmd/admin/timeline/incident.h"
-#include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
 #include "lib/base/json_text.h"
 #include "lib/os/clock.h"
 #include "node/cli/cli.h"
 #include "node/cli/node_lines.h"
-#include "node/cli/remote.h"
 #include "node/cli/since.h"
 #include "node/cli/status.h"
+#include "node/cli/survey.h"
 #include "node/recorder/recorder.h"
 
 enum {
@@ -35,50 +33,28 @@ enum {
 
 struct timeline_options {
 	int64_t since_ms;
-	bool since_given;
 	const char *node;
 	bool json;
-	const char *files[INCIDENT_NODES_MAX];
-	size_t n_files;
 };
 
 /* --- Options --------------------------------------------------------------------------------- */
 
-/* Convert an age such as "90" (seconds), "5m", "2h" or "1d" to Unix milliseconds. */
-/* Store the value of --since or --node. Returns false if it is invalid. */
-static bool parse_option(struct timeline_options *opts, const char *flag, const char *value)
+/* Returns false after printing an error. */
+static bool parse_options(const struct cli *c, struct timeline_options *ret)
 {
-	if (strcmp(flag, "--since") == 0) {
-		opts->since_given = true;
-		return cli_parse_since(value, &opts->since_ms);
-	}
-	opts->node = value;
-	return true;
-}
+	const char *since = cli_flag_value(c, "--since");
 
-static bool parse_args(struct timeline_options *opts, int argc, char **argv)
-{
-	for (int i = 0; i < argc; i++) {
-		if (strcmp(argv[i], "--json") == 0) {
-			opts->json = true;
-		} else if (strncmp(argv[i], "--", 2) == 0) {
-			if (i + 1 == argc || !parse_option(opts, argv[i], argv[i + 1])) {
-				(void)fprintf(stderr, "erlmcp-admin: %s %s: expected %s\n", argv[i],
-				              i + 1 == argc ? "(nothing)" : argv[i + 1],
-				              strcmp(argv[i], "--since") == 0
-				                  ? "a time: 5m, 2h, 1d, 03:10 or "
-				                    "2026-11-22T03:10:00 (UTC)"
-				                  : "a value");
-				return false;
-			}
-			i++;
-		} else if (opts->n_files < INCIDENT_NODES_MAX) {
-			opts->files[opts->n_files++] = argv[i];
-		}
-	}
-	if (!opts->since_given && opts->n_files == 0)
-		return cli_parse_since("1h", &opts->since_ms);
-	return true;
+	*ret = (struct timeline_options){.node = cli_flag_value(c, "--node"),
+	                                 .json = cli_flag_is_set(c, "--json")};
+	if (since == NULL)
+		return c->n_args > 0 || cli_parse_since("1h", &ret->since_ms);
+	if (cli_parse_since(since, &ret->since_ms))
+		return true;
+	(void)fprintf(stderr,
+	              "erlmcp-admin: --since %s: expected a time: 5m, 2h, 1d, 03:10 or "
+	              "2026-11-22T03:10:00 (UTC)\n",
+	              since);
+	return false;
 }
 
 static int64_t read_from_ms(const struct timeline_options *opts)
@@ -124,13 +100,13 @@ static bool load_path(struct incident *s, const struct timeline_options *opts, c
 	return ok;
 }
 
-static int load_files(struct incident *s, const struct timeline_options *opts)
+static int load_files(const struct cli *c, struct incident *s, const struct timeline_options *opts)
 {
 	bool ok = true;
 
-	for (size_t i = 0; i < opts->n_files; i++) {
+	for (size_t i = 0; i < c->n_args; i++) {
 		errno = 0;
-		ok &= load_path(s, opts, opts->files[i]);
+		ok &= load_path(s, opts, c->args[i]);
 	}
 	return ok ? CLI_OK : CLI_FAILED;
 }
@@ -174,105 +150,71 @@ static bool fetch_local_events(struct cli *c, struct incident *s,
 	return node >= 0;
 }
 
-static bool sample_clock(struct dist_client *t, struct incident_node *n)
+static void sample_clocks(struct survey *survey, struct incident *s)
 {
-	const struct remote_call call = {.node = n->name,
-	                                 .module = "erlmcp_flight_recorder",
-	                                 .function = "clock",
-	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
-	const int64_t sent_us = clock_us(CLOCK_BOOTTIME);
-	AUTO_BUF b = buf_with_limit(64);
-	bool ok = remote_call_text(t, &call, &b) == ST_OK && buf_text(&b) != NULL;
+	(void)survey_ask(survey, &(struct remote_call){.module = "erlmcp_flight_recorder",
+	                                               .function = "clock",
+	                                               .timeout_ms = REQUEST_TIMEOUT_MS});
+	SURVEY_EACH (member, survey) {
+		const int node = incident_find_or_add_node(s, member->name);
 
-	if (ok)
-		update_clock_offset(n, sent_us, clock_us(CLOCK_BOOTTIME),
-		                    strtoll(buf_text(&b), NULL, 10));
-	return ok;
+		if (node >= 0 && member->outcome == SURVEY_REPLIED)
+			update_clock_offset(&s->nodes[node], member->sent_us, member->received_us,
+			                    strtoll(buf_text(&member->reply), NULL, 10));
+	}
 }
 
-static void fetch_remote_events(struct dist_client *t, struct incident *s, const char *name,
+static void fetch_remote_events(struct survey *survey, struct incident *s,
                                 const struct timeline_options *opts)
 {
-	struct remote_call call = {.node = name,
-	                           .module = "erlmcp_flight_recorder",
-	                           .function = "read",
-	                           .n_args = 1,
-	                           .timeout_ms = REQUEST_TIMEOUT_MS};
-	const int node = incident_find_or_add_node(s, name);
-	const struct term *since;
-	struct arena arena = arena_with_limit(4096);
-	enum status st;
-	AUTO_BUF b = buf_with_limit(RECORDER_MAX);
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
+	const struct term *since = term_int(&arena, read_from_ms(opts));
 
-	if (node < 0 || t == NULL)
-		return;
-	since = term_int(&arena, read_from_ms(opts));
-	call.args = &since;
-	st = remote_call_text(t, &call, &b);
-	arena_close(&arena);
-	if (st == ST_OK) {
-		(void)incident_add_events(s, &b, name, INCIDENT_LIVE);
-		for (int i = 0; i < CLOCK_SAMPLES && sample_clock(t, &s->nodes[node]); i++)
-			;
+	survey->keeps_connections = true;
+	(void)survey_ask(survey, &(struct remote_call){.module = "erlmcp_flight_recorder",
+	                                               .function = "read",
+	                                               .args = &since,
+	                                               .n_args = 1,
+	                                               .timeout_ms = REQUEST_TIMEOUT_MS});
+	SURVEY_EACH (member, survey) {
+		(void)incident_find_or_add_node(s, member->name);
+		if (member->outcome == SURVEY_REPLIED)
+			(void)incident_add_events(s, &member->reply, member->name, INCIDENT_LIVE);
+		else
+			member->is_skipped = true;
 	}
+	for (int i = 0; i < CLOCK_SAMPLES; i++)
+		sample_clocks(survey, s);
 }
 
-/* Fetch the events of the other members, as listed by the local node or, if it is down, by the
- * configuration. */
-static void fetch_peer_events(struct cli *c, struct incident *s,
-                              const struct timeline_options *opts, bool local_up)
-{
-	const struct node_config *v = &c->config.values;
-	struct dist_client *t = remote_open(c);
-	json_auto_t *status = NULL;
-	struct buf json;
-	const json_t *m;
-	size_t i;
-
-	if (local_up && explain_fetch(c, NULL, &json) == CLI_OK) {
-		status = json_parse(buf_view(&json));
-		buf_close(&json);
-	}
-	json_array_foreach (json_object_get(status, "members"), i, m) {
-		if (strcmp(json_get_str(m, "name"), v->node_name) != 0)
-			fetch_remote_events(t, s, json_get_str(m, "name"), opts);
-	}
-	for (i = 0; status == NULL && i < v->n_expected; i++) {
-		if (strcmp(v->expected[i], v->node_name) != 0)
-			fetch_remote_events(t, s, v->expected[i], opts);
-	}
-	dist_client_close(t);
-}
-
-/* Read the local recorder files when the control socket does not respond. If they are missing, the
- * node may be running without its data directory, so query it over the network. */
-static void read_local_recorder(struct cli *c, struct incident *s,
+/* Read the local recorder files when the control socket does not respond. Returns false if they are
+ * missing: the node may be running without its data directory. */
+static bool read_local_recorder(struct cli *c, struct incident *s,
                                 const struct timeline_options *opts)
 {
 	const struct node_config *v = &c->config.values;
-	struct dist_client *t;
 	AUTO_BUF b = buf_with_limit(RECORDER_MAX);
-	enum status st = recorder_read(v->data_dir, read_from_ms(opts), &b);
+	const enum status st =
+	    cli_disk_is_responsive(c) ? recorder_read(v->data_dir, read_from_ms(opts), &b) : ST_IO;
 
 	if (st == ST_OK)
 		(void)incident_add_events(s, &b, v->node_name, INCIDENT_FILE);
-	t = st == ST_NOT_FOUND ? remote_open(c) : NULL;
-	if (t == NULL)
-		return;
-	fetch_remote_events(t, s, v->node_name, opts);
-	dist_client_close(t);
+	return st != ST_NOT_FOUND;
 }
 
-static int load_from_cluster(struct cli *c, struct incident *s, const struct timeline_options *opts)
+static int load_from_cluster(struct survey *survey, struct incident *s,
+                             const struct timeline_options *opts)
 {
-	bool local_up;
+	struct cli *c = survey->cli;
+	const char *local = c->config.values.node_name;
 
-	(void)incident_find_or_add_node(
-	    s, c->config.values.node_name); /* node 0 is the reference clock */
-	local_up = fetch_local_events(c, s, opts);
-	if (!local_up && cli_disk_is_responsive(c))
-		read_local_recorder(c, s, opts);
-	fetch_peer_events(c, s, opts, local_up);
+	(void)incident_find_or_add_node(s, local); /* node 0 is the reference clock */
+	if ((survey->status != NULL && fetch_local_events(c, s, opts)) ||
+	    read_local_recorder(c, s, opts))
+		survey_add(survey, local)->is_skipped = true;
+	else
+		(void)survey_add(survey, local);
+	fetch_remote_events(survey, s, opts);
 	for (size_t i = 0; i < s->n_nodes; i++) {
 		if (s->n_events > 0 || s->nodes[i].source == INCIDENT_LIVE)
 			return CLI_OK;
@@ -300,6 +242,9 @@ static int write_timeline(struct incident *s, const struct timeline_options *opt
 		code = CLI_FAILED;
 	} else {
 		(void)fwrite(b.base, 1, b.len, stdout);
+		if (s->is_cut)
+			list_cut_report(&(struct list_cut){.items = "events",
+			                                   .shown = incident_count_visible(s)});
 	}
 	return code;
 }
@@ -325,7 +270,7 @@ static int set_node_filter(struct cli *c, struct incident *s, const struct timel
 }
 
 /* Print what the selected nodes lack, and which did not respond. Returns CLI_OK if all did. */
-static int report_missing_nodes(const struct incident *s)
+static int report_missing_nodes(const struct survey *survey, const struct incident *s)
 {
 	json_auto_t *gaps = json_array();
 	int code = CLI_OK;
@@ -338,27 +283,30 @@ static int report_missing_nodes(const struct incident *s)
 			node_lines_add_gap(gaps, incident_node_missing(s, i));
 		if (!is_selected || s->nodes[i].source != INCIDENT_NO_RESPONSE)
 			continue;
-		(void)fprintf(stderr,
-		              "erlmcp-admin: %s did not respond, so its events are missing\n",
-		              s->nodes[i].name);
+		survey_report_member(survey, s->nodes[i].name, "events");
 		code = CLI_FAILED;
 	}
 	node_lines_report_gaps(gaps, "events");
 	return code;
 }
 
-int timeline_show(struct cli *c, int argc, char **argv)
+int timeline_show(struct cli *c, int, char **)
 {
-	struct timeline_options opts = {0};
+	AUTO_SURVEY survey = {0};
+	struct timeline_options opts;
 	struct incident s;
 	int code;
 
-	if (!parse_args(&opts, argc, argv))
+	if (!parse_options(c, &opts))
 		return CLI_USAGE;
 	incident_init(&s);
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
-	if (code == CLI_OK)
-		code = opts.n_files > 0 ? load_files(&s, &opts) : load_from_cluster(c, &s, &opts);
+	if (code == CLI_OK && c->n_args > 0) {
+		code = load_files(c, &s, &opts);
+	} else if (code == CLI_OK) {
+		survey = survey_of_members(c);
+		code = load_from_cluster(&survey, &s, &opts);
+	}
 	if (code == CLI_OK)
 		code = set_node_filter(c, &s, &opts);
 	s.since_ms = opts.since_ms;
@@ -368,8 +316,8 @@ int timeline_show(struct cli *c, int argc, char **argv)
 	}
 	if (code == CLI_OK)
 		code = write_timeline(&s, &opts);
-	if (code == CLI_OK && opts.n_files == 0)
-		code = report_missing_nodes(&s);
+	if (code == CLI_OK && c->n_args == 0)
+		code = report_missing_nodes(&survey, &s);
 	incident_close(&s);
 	config_close(&c->config);
 	return code;

@@ -13,6 +13,7 @@
 #include "mcp/payload.h"
 #include "node/cli/names.h"
 #include "node/cli/node_lines.h"
+#include "node/cli/survey.h"
 #include "node/feature/audit/query.h"
 #include "telemetry/audit/line_filter.h"
 
@@ -30,45 +31,31 @@ struct question {
 	enum catalog_kind kind;
 };
 
-/* Return the field for the value of an option, or NULL if it is not an option that takes one. */
-static const char **find_option_value(struct question *q, const char *option)
+static bool parse_arguments(const struct cli *c, struct question *q)
 {
-	if (strcmp(option, "--groups") == 0)
-		return &q->groups;
-	if (strcmp(option, "--scopes") == 0)
-		return &q->scopes;
-	if (strcmp(option, "--tool-set") == 0)
-		return &q->tool_set;
-	return strcmp(option, "--arguments") == 0 ? &q->arguments : NULL;
-}
-
-static bool parse_arguments(int argc, char **argv, struct question *q)
-{
-	const char *positional[3] = {NULL};
-	size_t n = 0;
-
-	for (int i = 0; i < argc && n < 3; i++) {
-		const char **value = find_option_value(q, argv[i]);
-
-		if (value != NULL) {
-			if (++i == argc)
-				return false;
-			*value = argv[i];
-		} else if (strcmp(argv[i], "--prompt") == 0) {
-			q->kind = CATALOG_PROMPT;
-		} else if (strcmp(argv[i], "--resource") == 0) {
-			q->kind = CATALOG_RESOURCE;
-		} else if (strcmp(argv[i], "--anonymous") == 0 || strcmp(argv[i], "--token") == 0) {
-			q->principal = argv[i] + 2;
-		} else {
-			positional[n++] = argv[i];
-		}
+	*q = (struct question){.groups = cli_flag_value(c, "--groups"),
+	                       .scopes = cli_flag_value(c, "--scopes"),
+	                       .tool_set = cli_flag_value(c, "--tool-set"),
+	                       .arguments = cli_flag_value(c, "--arguments"),
+	                       .kind = CATALOG_TOOL};
+	if (cli_flag_is_set(c, "--prompt") && cli_flag_is_set(c, "--resource"))
+		return false;
+	if (cli_flag_is_set(c, "--anonymous") && cli_flag_is_set(c, "--token"))
+		return false;
+	if (cli_flag_is_set(c, "--prompt"))
+		q->kind = CATALOG_PROMPT;
+	if (cli_flag_is_set(c, "--resource"))
+		q->kind = CATALOG_RESOURCE;
+	if (cli_flag_is_set(c, "--anonymous") || cli_flag_is_set(c, "--token")) {
+		q->principal = cli_flag_is_set(c, "--token") ? "token" : "anonymous";
+		q->name = c->args[0];
+		return c->n_args <= 1 && q->groups == NULL && q->scopes == NULL;
 	}
-	q->user = q->principal == NULL ? positional[0] : NULL;
-	q->name = positional[q->principal == NULL ? 1 : 0];
-	if (q->principal != NULL)
-		return n <= 1 && q->groups == NULL && q->scopes == NULL;
-	return (n == 1 || n == 2) && user_name_is_valid(q->user);
+	if (c->n_args == 0 || c->n_args > 2)
+		return false;
+	q->user = c->args[0];
+	q->name = c->args[1];
+	return user_name_is_valid(q->user);
 }
 
 /* Return the items of a comma-separated list, which may be NULL, as a new array. */
@@ -200,24 +187,22 @@ static json_t *fetch_latest_login(struct cli *c, const char *user, bool *ret_com
 {
 	json_auto_t *filter = json_pack("{s:s, s:s, s:i, s:b}", "user", user, "method",
 	                                RECORD_METHOD_LOGIN, "limit", 1, "files", true);
+	AUTO_SURVEY survey = survey_of_members(c);
 	struct node_lines list;
 	json_t *login = NULL;
 
-	node_lines_init(&list, "erlmcp_calls", "recent");
-	query_members(&list, c, filter);
-	for (size_t i = node_lines_sort(&list, SIZE_MAX) ? list.n : 0; login == NULL && i > 0;
-	     i--) {
+	node_lines_init(&list);
+	query_records(&list, &survey, filter);
+	for (size_t i = node_lines_sort(&list) ? list.n : 0; login == NULL && i > 0; i--) {
 		if (audit_line_has(audit_line_fields(list.lines[i - 1]), "method",
 		                   RECORD_METHOD_LOGIN))
 			login = audit_line_parse(list.lines[i - 1]);
 	}
-	for (size_t i = 0; i < json_array_size(list.unreachable); i++)
+	*ret_complete = survey_report_silent(&survey, "logins") == 0;
+	if (!*ret_complete)
 		(void)fprintf(stderr,
-		              "%s: can-i: %s did not respond, and may have a later login of %s: "
-		              "pass --groups and --scopes\n",
-		              c->program, json_string_value(json_array_get(list.unreachable, i)),
-		              user);
-	*ret_complete = json_array_size(list.unreachable) == 0;
+		              "%s: can-i: %s may have a later login: pass --groups and --scopes\n",
+		              c->program, user);
 	node_lines_close(&list);
 	return login;
 }
@@ -293,12 +278,12 @@ static bool is_json_object(const char *text)
 	return payload_is_object(value);
 }
 
-static int can_i_command(struct cli *c, int argc, char **argv)
+static int can_i_command(struct cli *c, int, char **)
 {
-	struct question q = {.kind = CATALOG_TOOL};
+	struct question q;
 	int code;
 
-	if (!parse_arguments(argc, argv, &q)) {
+	if (!parse_arguments(c, &q)) {
 		(void)fprintf(stderr,
 		              "usage: %s can-i USER [--prompt|--resource] [NAME] [--groups A,B] "
 		              "[--scopes A,B] [--tool-set SET] [--arguments JSON]\n"
@@ -315,6 +300,8 @@ static int can_i_command(struct cli *c, int argc, char **argv)
 		return CLI_USAGE;
 	}
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	if (code == CLI_OK)
+		code = remote_check_local(c);
 	if (code == CLI_OK)
 		code = q.user == NULL ? ask_with_given_groups(c, &q) : ask_for_user(c, &q);
 	config_close(&c->config);

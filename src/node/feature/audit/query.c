@@ -3,40 +3,27 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/base/calendar.h"
+#include "lib/base/arena.h"
 #include "lib/base/json_text.h"
-#include "lib/base/printable.h"
+#include "node/cli/cli.h"
 #include "node/cli/node_lines.h"
-#include "node/cli/remote.h"
-#include "node/cli/since.h"
+#include "node/cli/survey.h"
 #include "node/feature/audit/search.h"
 #include "telemetry/audit/call_record.h"
 #include "telemetry/audit/recent_calls.h"
 
-enum { COLUMNS_MAX = 10, COLUMN_WIDTH_MAX = 48, DAY_MS = 86400000 };
-
-/* A period that ends with a date includes that day. */
-static json_t *parse_until(const char *value)
-{
-	char until[TIMESTAMP_SIZE];
-	int64_t unix_ms;
-
-	if (!cli_parse_date(value, &unix_ms))
-		return node_lines_parse_time("--until", value);
-	timestamp_format(unix_ms + DAY_MS, until);
-	return json_string(until);
-}
-
 /* Return the value of an option as the filter needs it, or NULL after saying what is expected. */
-static json_t *parse_value(const char *flag, const char *value)
+static json_t *parse_value(const struct cli_given_flag *flag, const char *key, size_t *ret_skip)
 {
-	if (strcmp(flag, "--until") == 0)
-		return parse_until(value);
-	if (strcmp(flag, "--since") == 0)
-		return node_lines_parse_time(flag, value);
-	if (strcmp(flag, "--limit") == 0)
-		return node_lines_parse_number(flag, value, 1, RECENT_CALLS_LIMIT_MAX);
-	if (strcmp(flag, "--outcome") != 0 || call_outcome_parse(value) != CALL_OUTCOME_COUNT)
+	const char *value = flag->value;
+
+	if (strcmp(key, "until") == 0)
+		return node_lines_parse_until(value, ret_skip);
+	if (strcmp(key, "since") == 0)
+		return node_lines_parse_time(flag->name, value);
+	if (strcmp(key, "limit") == 0)
+		return node_lines_parse_number(flag->name, value, 1, RECENT_CALLS_LIMIT_MAX);
+	if (strcmp(key, "outcome") != 0 || call_outcome_parse(value) != CALL_OUTCOME_COUNT)
 		return json_text(value);
 	(void)fprintf(stderr, "erlmcp-admin: --outcome %s: expected one of", value);
 	for (unsigned i = 0; i < CALL_OUTCOME_COUNT; i++)
@@ -59,81 +46,38 @@ static bool check_period(const json_t *filter)
 	return false;
 }
 
-bool query_parse_filter(int argc, char **argv, json_t *filter)
+bool query_parse_filter(const struct cli *c, json_t *filter, size_t *ret_skip)
 {
-	for (int i = 0; i < argc; i++) {
-		const char *flag = argv[i];
-		json_t *value;
+	for (size_t i = 0; i < c->n_flags; i++) {
+		const struct cli_given_flag *flag = &c->flags[i];
+		const char *key = flag->name + strlen("--");
 
-		if (strcmp(flag, "--json") == 0 || strcmp(flag, "--csv") == 0)
-			continue;
-		if (strcmp(flag, "--admin") == 0) {
-			(void)json_object_set_new(filter, "method",
-			                          json_string(RECORD_METHOD_ADMIN));
-			continue;
-		}
-		if (strncmp(flag, "--", 2) != 0 || ++i == argc) {
-			(void)fprintf(stderr,
-			              "erlmcp-admin: %s: expected an option and its value, such as "
-			              "--user alice\n",
-			              flag);
-			return false;
-		}
-		value = parse_value(flag, argv[i]);
-		if (json_object_set_new(filter,
-		                        strcmp(flag, "--request-id") == 0 ? "request_id" : flag + 2,
-		                        value) != 0)
+		if (strcmp(key, "request-id") == 0)
+			key = "request_id";
+		if (flag->value != NULL &&
+		    json_object_set_new(filter, key, parse_value(flag, key, ret_skip)) != 0)
 			return false;
 	}
+	if (cli_flag_is_set(c, "--admin"))
+		(void)json_object_set_new(filter, "method", json_string(RECORD_METHOD_ADMIN));
 	return check_period(filter);
 }
 
-void query_members(struct node_lines *list, struct cli *c, const json_t *filter)
+void query_records(struct node_lines *list, struct survey *survey, const json_t *filter)
 {
-	json_auto_t *status = remote_local_status(c);
-	json_auto_t *nodes = node_lines_members(c, status);
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
+	const struct term *argument = survey_json_argument(&arena, filter);
 
-	list->timeout_ms = SEARCH_REPLY_TIMEOUT_MS;
-	for (size_t i = 0; i < json_array_size(nodes); i++)
-		node_lines_query(list, c, json_string_value(json_array_get(nodes, i)), filter);
+	(void)survey_ask(survey, &(struct remote_call){.module = "erlmcp_calls",
+	                                               .function = "recent",
+	                                               .args = &argument,
+	                                               .n_args = 1,
+	                                               .timeout_ms = SEARCH_REPLY_TIMEOUT_MS});
+	node_lines_add(list, survey);
 }
 
-void query_report_unreachable(const json_t *members)
+void query_report_unreachable(const struct survey *survey, const json_t *names)
 {
-	for (size_t i = 0; i < json_array_size(members); i++)
-		(void)fprintf(stderr,
-		              "erlmcp-admin: %s did not respond, so its calls are missing\n",
-		              json_string_value(json_array_get(members, i)));
-}
-
-void query_add_cell(json_t *row, const char *text)
-{
-	AUTO_BUF b = buf_with_limit(SIZE_MAX);
-
-	printable_text(&b, text == NULL || text[0] == '\0' ? "-" : text);
-	(void)json_array_append_new(row, json_text(buf_text(&b) == NULL ? "?" : buf_text(&b)));
-}
-
-void query_format_table(const json_t *table, struct buf *b)
-{
-	size_t widths[COLUMNS_MAX] = {0};
-	const json_t *row;
-	size_t i;
-
-	json_array_foreach (table, i, row) {
-		for (size_t k = 0; k < COLUMNS_MAX; k++) {
-			const size_t len = json_string_length(json_array_get(row, k));
-
-			if (len > widths[k] && len <= COLUMN_WIDTH_MAX)
-				widths[k] = len;
-		}
-	}
-	json_array_foreach (table, i, row) {
-		for (size_t k = 0; k < COLUMNS_MAX && k < json_array_size(row); k++) {
-			const bool last = k + 1 == json_array_size(row);
-
-			buf_printf(b, "%-*s%s", last ? 0 : (int)widths[k],
-			           json_string_value(json_array_get(row, k)), last ? "\n" : "  ");
-		}
-	}
+	for (size_t i = 0; i < json_array_size(names); i++)
+		survey_report_member(survey, json_string_value(json_array_get(names, i)), "calls");
 }

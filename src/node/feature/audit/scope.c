@@ -9,28 +9,32 @@
 #include "lib/base/text.h"
 #include "lib/base/user_name.h"
 #include "node/cli/cli.h"
-#include "node/cli/node_lines.h"
-#include "node/cli/remote.h"
 #include "node/feature/audit/search.h"
 #include "telemetry/audit/call_record.h"
 
 enum { TYPO_DISTANCE_MAX = 2 };
 
-/* Return the new JSON value from the first member that answers module:function(), or NULL. */
-static json_t *ask_any_member(const struct audit_scope *scope, const struct cli *c,
-                              const char *module, const char *function)
+/* Return the new JSON value that a member returns for module:function(), or NULL. The others are
+ * asked only if the local node fails, so that a blocked thread elsewhere delays nothing. */
+static json_t *ask_any_member(struct survey *survey, const char *module, const char *function)
 {
-	struct remote_call call = {
+	const struct remote_call call = {
 	    .module = module, .function = function, .timeout_ms = SEARCH_REPLY_TIMEOUT_MS};
+	json_t *value = NULL;
 
-	for (size_t i = 0; i < json_array_size(scope->members); i++) {
-		AUTO_BUF text = buf_with_limit(SIZE_MAX);
-
-		call.node = json_string_value(json_array_get(scope->members, i));
-		if (remote_call_once(c, &call, &text) == ST_OK)
-			return json_parse(buf_view(&text));
+	SURVEY_EACH (member, survey)
+		member->is_skipped = !member->is_local;
+	if (survey_ask(survey, &call) == 0) {
+		SURVEY_EACH (member, survey)
+			member->is_skipped = member->is_local;
+		(void)survey_ask(survey, &call);
 	}
-	return NULL;
+	SURVEY_EACH (member, survey) {
+		if (value == NULL && !member->is_skipped && member->outcome == SURVEY_REPLIED)
+			value = json_parse(buf_view(&member->reply));
+		member->is_skipped = false;
+	}
+	return value;
 }
 
 /* Return the filter as the operator gave it. */
@@ -91,14 +95,15 @@ static void resolve_tool(struct audit_scope *scope, const char *tool)
 void audit_scope_init(struct audit_scope *scope, struct cli *c, const json_t *filter)
 {
 	const char *tool = selects_changes(filter) ? NULL : json_opt_str(filter, "tool");
-	json_auto_t *status = remote_local_status(c);
 	json_auto_t *names = NULL;
+	const json_t *status;
 
-	*scope = (struct audit_scope){.members = node_lines_members(c, status),
+	*scope = (struct audit_scope){.survey = survey_of_members(c),
 	                              .filters = json_pack("[o]", json_deep_copy(filter))};
+	status = scope->survey.status;
 	/* The status is available even while the HTTP thread is blocked. */
 	if (tool != NULL || status == NULL)
-		names = ask_any_member(scope, c, "erlmcp_calls", "names");
+		names = ask_any_member(&scope->survey, "erlmcp_calls", "names");
 	scope->upstreams =
 	    json_incref(json_object_get(names != NULL ? names : status, "upstreams"));
 	scope->entries = json_incref(json_object_get(names, "entries"));
@@ -112,7 +117,7 @@ void audit_scope_init(struct audit_scope *scope, struct cli *c, const json_t *fi
 
 void audit_scope_close(struct audit_scope *scope)
 {
-	json_decref(scope->members);
+	survey_close(&scope->survey);
 	json_decref(scope->filters);
 	json_decref(scope->upstreams);
 	json_decref(scope->entries);
@@ -179,9 +184,9 @@ static int report_unchecked(const char *kind)
 	return CLI_FAILED;
 }
 
-static int check_user(const struct audit_scope *scope, const struct cli *c, const char *user)
+static int check_user(struct audit_scope *scope, const char *user)
 {
-	json_auto_t *users = ask_any_member(scope, c, "erlmcp_auth", "list_users");
+	json_auto_t *users = ask_any_member(&scope->survey, "erlmcp_auth", "list_users");
 	json_auto_t *known = json_array();
 
 	if (users == NULL)
@@ -223,7 +228,7 @@ static int check_tool(const struct audit_scope *scope, const char *tool)
 	                     "`erlmcp-admin usage --by tool` lists the recorded names");
 }
 
-int audit_scope_check_names(const struct audit_scope *scope, struct cli *c)
+int audit_scope_check_names(struct audit_scope *scope)
 {
 	const json_t *filter = given_filter(scope);
 	const char *user = json_opt_str(filter, "user");
@@ -239,7 +244,7 @@ int audit_scope_check_names(const struct audit_scope *scope, struct cli *c)
 		return user != NULL ? CLI_USAGE : CLI_OK;
 	}
 	if (user != NULL)
-		code = check_user(scope, c, user);
+		code = check_user(scope, user);
 	if (code == CLI_OK && upstream != NULL)
 		code = check_upstream(scope, upstream);
 	if (code == CLI_OK && tool != NULL)

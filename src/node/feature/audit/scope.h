@@ -4,12 +4,13 @@
 #define NODE_FEATURE_AUDIT_SCOPE_H
 
 #include "lib/base/json.h"
+#include "node/cli/survey.h"
 
 struct cli;
 
 /* The resolved options of a command. All values are owned. */
 struct audit_scope {
-	json_t *members;   /* their names */
+	struct survey survey;
 	json_t *filters;   /* a record is wanted if it matches one; it never matches two */
 	json_t *upstreams; /* an object with a "name" for each configured one, or NULL if unknown */
 	json_t *entries;   /* see catalog_names.h; NULL if unknown or not needed */
@@ -25,6 +26,6 @@ void audit_scope_close(struct audit_scope *scope);
 /* Return CLI_OK if the filter's user, upstream and tool exist. Otherwise, print an error, and
  * return CLI_USAGE for an unknown name or CLI_FAILED if it cannot be checked. Records outlive their
  * names, so call this only if no record matches. */
-int audit_scope_check_names(const struct audit_scope *scope, struct cli *c);
+int audit_scope_check_names(struct audit_scope *scope);
 
 #endif

@@ -2,9 +2,12 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
+#include "lib/base/arena.h"
 #include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
@@ -84,15 +87,15 @@ static bool parse_grouping(const json_t *filter, bool by[USAGE_KEYS])
 }
 
 /* Returns false after printing an error. */
-static bool parse_options(struct usage_report *report, int argc, char **argv)
+static bool parse_options(struct usage_report *report)
 {
-	report->as_json = cli_has_flag(argc, argv, "--json");
-	report->as_csv = cli_has_flag(argc, argv, "--csv");
+	report->as_json = cli_flag_is_set(report->cli, "--json");
+	report->as_csv = cli_flag_is_set(report->cli, "--csv");
 	if (report->as_json && report->as_csv) {
 		(void)fprintf(stderr, "erlmcp-admin: usage: give either --csv or --json\n");
 		return false;
 	}
-	return query_parse_filter(argc, argv, report->filter) &&
+	return query_parse_filter(report->cli, report->filter, NULL) &&
 	       parse_grouping(report->filter, report->sums.by);
 }
 
@@ -113,20 +116,6 @@ static void print_progress(struct usage_report *report, const json_t *node)
 		(void)fprintf(stderr, "%sK%sG", terminal_csi(), terminal_csi());
 }
 
-/* Return a member's response as a new object, or NULL if there is no valid one. */
-static json_t *fetch_page(const struct cli *c, const char *member, const json_t *request)
-{
-	struct node_lines list;
-	json_t *page;
-
-	node_lines_init(&list, "erlmcp_calls", "usage");
-	list.timeout_ms = SEARCH_REPLY_TIMEOUT_MS;
-	node_lines_query(&list, c, member, request);
-	page = json_parse(buf_view(&list.text));
-	node_lines_close(&list);
-	return page;
-}
-
 static void add_coverage(json_t *node, const json_t *page)
 {
 	const char *oldest = json_opt_str(node, "oldest");
@@ -142,46 +131,90 @@ static void add_coverage(json_t *node, const json_t *page)
 	    json_integer(json_get_int(node, "recovered") + json_get_int(page, "recovered")));
 }
 
-/* Add all pages of a member's counts. Returns why that was not possible, or NULL. */
-static const char *read_pages(struct usage_report *report, json_t *node, json_t *filter)
+/* How far the records of one member have been read. */
+struct reading {
+	json_t *coverage; /* its entry in `nodes`; owned */
+	json_t *cursor;   /* of its next page, or NULL after the last one; owned */
+	bool has_failed;
+};
+
+static void add_page(struct usage_report *report, struct reading *reading, const struct buf *reply)
 {
-	json_auto_t *request = json_copy(filter);
+	json_auto_t *page = json_parse(buf_view(reply));
+	const char *failure = "it stopped responding";
 
-	(void)json_object_set_new(request, "cursor", json_object());
-	(void)json_object_set_new(request, "omit_tools",
-	                          json_boolean(!report->sums.by[USAGE_TOOL]));
-	for (;;) {
-		json_auto_t *page = fetch_page(report->cli, json_get_str(node, "node"), request);
-		json_t *cursor = json_object_get(page, "cursor");
-
-		if (page == NULL)
-			return "it stopped responding";
-		add_coverage(node, page);
+	json_decref(reading->cursor);
+	reading->cursor = NULL;
+	if (page != NULL) {
+		add_coverage(reading->coverage, page);
 		report->records += json_get_int(page, "records");
-		if (!usage_sums_add(&report->sums, json_object_get(page, "rows")))
-			return "there are too many rows; select a user or an upstream";
-		if (cursor == NULL)
-			return NULL;
-		(void)json_object_set(request, "cursor", cursor);
-		print_progress(report, node);
+		failure = usage_sums_add(&report->sums, json_object_get(page, "rows"))
+		              ? NULL
+		              : "there are too many rows; select a user or an upstream";
 	}
+	reading->has_failed = failure != NULL;
+	if (reading->has_failed)
+		(void)json_object_set_new(reading->coverage, "incomplete", json_string(failure));
+	else
+		reading->cursor = json_incref(json_object_get(page, "cursor"));
+	if (reading->cursor != NULL)
+		print_progress(report, reading->coverage);
 }
 
-static void read_member(struct usage_report *report, json_t *member)
+/* Add the next page of each member that has one. Returns false if none has. */
+static bool read_pages(struct usage_report *report, struct reading *readings, json_t *request)
 {
-	json_auto_t *node =
-	    json_pack("{s:O, s:n, s:n, s:n}", "node", member, "source", "oldest", "incomplete");
-	const json_t *filters = report->scope.filters;
-	const char *failure = NULL;
+	struct survey *survey = &report->scope.survey;
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
+	bool has_pages = false;
 
-	for (size_t i = 0; failure == NULL && i < json_array_size(filters); i++)
-		failure = read_pages(report, node, json_array_get(filters, i));
-	if (failure != NULL)
-		(void)json_object_set_new(node, "incomplete", json_string(failure));
-	if (json_opt_str(node, "source") == NULL)
-		(void)json_array_append(report->unreachable, member);
-	else
-		(void)json_array_append(report->nodes, node);
+	for (size_t i = 0; i < survey->n; i++) {
+		survey->members[i].is_skipped = readings[i].cursor == NULL;
+		if (survey->members[i].is_skipped)
+			continue;
+		(void)json_object_set(request, "cursor", readings[i].cursor);
+		survey->members[i].argument = survey_json_argument(&arena, request);
+		has_pages = true;
+	}
+	(void)survey_ask(survey, &(struct remote_call){.module = "erlmcp_calls",
+	                                               .function = "usage",
+	                                               .timeout_ms = SEARCH_REPLY_TIMEOUT_MS});
+	for (size_t i = 0; i < survey->n; i++) {
+		survey->members[i].argument = NULL;
+		if (!survey->members[i].is_skipped)
+			add_page(report, &readings[i], &survey->members[i].reply);
+	}
+	return has_pages;
+}
+
+static void read_members(struct usage_report *report)
+{
+	const struct survey *survey = &report->scope.survey;
+	struct reading *readings = xcalloc(survey->n + 1, sizeof *readings);
+
+	for (size_t i = 0; i < survey->n; i++)
+		readings[i].coverage =
+		    json_pack("{s:o, s:n, s:n, s:n}", "node", json_text(survey->members[i].name),
+		              "source", "oldest", "incomplete");
+	for (size_t k = 0; k < json_array_size(report->scope.filters); k++) {
+		json_auto_t *request = json_copy(json_array_get(report->scope.filters, k));
+
+		(void)json_object_set_new(request, "omit_tools",
+		                          json_boolean(!report->sums.by[USAGE_TOOL]));
+		for (size_t i = 0; i < survey->n; i++)
+			readings[i].cursor = readings[i].has_failed ? NULL : json_object();
+		while (read_pages(report, readings, request))
+			;
+	}
+	for (size_t i = 0; i < survey->n; i++) {
+		json_auto_t *node = readings[i].coverage;
+
+		if (json_opt_str(node, "source") == NULL)
+			(void)json_array_append(report->unreachable, json_object_get(node, "node"));
+		else
+			(void)json_array_append(report->nodes, node);
+	}
+	free(readings);
 }
 
 /* In a report by upstream alone, give a row also to those without calls. */
@@ -292,13 +325,12 @@ static int run_report(struct usage_report *report)
 
 	audit_scope_init(&report->scope, report->cli, report->filter);
 	report->progress_us = thread_now_us();
-	for (size_t i = 0; i < json_array_size(report->scope.members); i++)
-		read_member(report, json_array_get(report->scope.members, i));
+	read_members(report);
 	if (isatty(STDERR_FILENO))
 		(void)fprintf(stderr, "%sK", terminal_csi()); /* erase the progress */
 	responded = json_array_size(report->nodes) > 0;
 	if (responded && report->sums.n == 0)
-		code = audit_scope_check_names(&report->scope, report->cli);
+		code = audit_scope_check_names(&report->scope);
 	if (code == CLI_OK) {
 		add_unused_upstreams(report);
 		usage_sums_finish(&report->sums);
@@ -306,13 +338,13 @@ static int run_report(struct usage_report *report)
 	}
 	if (report->as_csv)
 		print_coverage_to_stderr(report);
-	query_report_unreachable(report->unreachable);
+	query_report_unreachable(&report->scope.survey, report->unreachable);
 	usage_sums_close(&report->sums);
 	audit_scope_close(&report->scope);
 	return responded ? code : CLI_DOWN;
 }
 
-int usage_command(struct cli *c, int argc, char **argv)
+int usage_command(struct cli *c, int, char **)
 {
 	json_auto_t *filter = json_pack("{s:o}", "since", node_lines_parse_time("--since", "7d"));
 	json_auto_t *nodes = json_array();
@@ -321,7 +353,7 @@ int usage_command(struct cli *c, int argc, char **argv)
 	    .cli = c, .filter = filter, .nodes = nodes, .unreachable = unreachable};
 	int code;
 
-	if (!parse_options(&report, argc, argv))
+	if (!parse_options(&report))
 		return CLI_USAGE;
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)

@@ -5,7 +5,7 @@
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
-#include "node/feature/audit/query.h"
+#include "node/cli/text_table.h"
 #include "node/feature/audit/usage_sums.h"
 
 /* The columns that follow those of enum usage_key. */
@@ -69,32 +69,34 @@ json_t *usage_format_json(const struct usage_sums *sums)
 
 /* --- Table ----------------------------------------------------------------------------------- */
 
-static void add_table_cell(json_t *row, const struct usage_sum *sum, size_t column)
+static void add_table_cell(struct text_table *table, const struct usage_sum *sum, size_t column)
 {
 	json_auto_t *cell = encode_cell(sum, column);
 
 	if (json_is_integer(cell))
-		(void)json_array_append_new(row, json_sprintf("%lld", json_integer_value(cell)));
+		text_table_add_cellf(table, "%lld", json_integer_value(cell));
 	else if (json_is_null(cell) && column == USAGE_USER)
-		query_add_cell(row, "(anonymous or mcp_token)");
+		text_table_add_cell(table, "(anonymous or mcp_token)");
 	else
-		query_add_cell(row, json_string_value(cell));
+		text_table_add_cell(table, json_string_value(cell));
 }
 
 void usage_format_table(const struct usage_sums *sums, struct buf *b)
 {
-	json_auto_t *table = json_array();
+	AUTO_TEXT_TABLE table = {0};
 
-	for (size_t i = 0; i <= sums->n; i++)
-		(void)json_array_append_new(table, json_array());
-	for (size_t column = 0; column < COLUMNS; column++) {
-		if (!has_column(sums, column))
-			continue;
-		query_add_cell(json_array_get(table, 0), columns[column].title);
-		for (size_t i = 0; i < sums->n; i++)
-			add_table_cell(json_array_get(table, i + 1), &sums->rows[i], column);
+	for (size_t i = 0; i <= sums->n; i++) {
+		text_table_add_row_of(&table, NULL, 0);
+		for (size_t column = 0; column < COLUMNS; column++) {
+			if (!has_column(sums, column))
+				continue;
+			if (i == 0)
+				text_table_add_cell(&table, columns[column].title);
+			else
+				add_table_cell(&table, &sums->rows[i - 1], column);
+		}
 	}
-	query_format_table(table, b);
+	text_table_format(&table, b);
 }
 
 /* --- CSV ------------------------------------------------------------------------------------- */

@@ -9,161 +9,124 @@
 #include "lib/base/json_text.h"
 #include "lib/control/server.h"
 #include "node/cli/format.h"
-#include "node/cli/node_lines.h"
-#include "node/cli/remote.h"
-#include "node/feature/audit/query.h"
+#include "node/cli/survey.h"
+#include "node/cli/text_table.h"
 
 enum { NODE_TIMEOUT_MS = 2 * LISTING_TIMEOUT_US / 1000 };
 
-/* Return a new array with the names of all members. */
-static json_t *list_members(struct cli *c)
-{
-	json_auto_t *status = remote_local_status(c);
-
-	return node_lines_members(c, status);
-}
-
-/* Make the call on each of the nodes. Returns a new object with the text of each response by node
- * name, and adds the other nodes to errors, with the cause. */
-static json_t *call_nodes(const struct cli *c, const json_t *nodes, struct remote_call call,
-                          json_t *errors)
+/* Make the call on the members. Returns a new object with the text of each response by node name,
+ * and adds the other nodes to errors, with the cause. */
+static json_t *call_nodes(struct survey *survey, struct remote_call call, json_t *errors)
 {
 	json_t *responses = json_object();
 
 	call.timeout_ms = NODE_TIMEOUT_MS;
-	for (size_t i = 0; i < json_array_size(nodes); i++) {
-		AUTO_BUF text = buf_with_limit(SIZE_MAX);
-		enum status st;
-
-		call.node = json_string_value(json_array_get(nodes, i));
-		st = remote_call_once(c, &call, &text);
-		if (st == ST_OK && buf_text(&text) != NULL)
-			(void)json_object_set_new(responses, call.node, json_text(buf_text(&text)));
+	(void)survey_ask(survey, &call);
+	SURVEY_EACH (member, survey) {
+		if (member->outcome == SURVEY_REPLIED)
+			(void)json_object_set_new(responses, member->name,
+			                          json_text(buf_text(&member->reply)));
 		else
-			(void)json_object_set_new(errors, call.node,
+			(void)json_object_set_new(errors, member->name,
 			                          json_string("it did not respond"));
 	}
 	return responses;
 }
 
-/* Print out, and then each node in errors on which the operation failed. Returns the exit code. */
-static int print_outcome(struct buf *out, const char *operation, const json_t *responses,
-                         json_t *errors)
+/* Print out, and then the members in errors, whose `what` are missing. Returns the exit code. */
+static int print_outcome(struct buf *out, const struct survey *survey, const char *what,
+                         const json_t *errors)
 {
-	const char *node;
-	json_t *cause;
-
 	if (buf_text(out) == NULL) {
 		(void)fprintf(stderr, "erlmcp-admin: out of memory\n");
 		return CLI_FAILED;
 	}
 	(void)fputs(buf_text(out), stdout);
 	(void)fflush(stdout);
-	json_object_foreach (errors, node, cause)
-		(void)fprintf(stderr, "erlmcp-admin: cannot %s of %s: %s\n", operation, node,
-		              json_string_value(cause));
-	if (json_object_size(responses) == 0)
+	SURVEY_EACH (member, survey) {
+		const char *cause = json_opt_str(errors, member->name);
+
+		if (cause != NULL && !survey_is_missing(member))
+			(void)fprintf(stderr, "erlmcp-admin: cannot list the %s of %s: %s\n", what,
+			              member->name, cause);
+	}
+	if (survey_report_silent(survey, what) == survey->n)
 		return CLI_DOWN;
 	return json_object_size(errors) == 0 ? CLI_OK : CLI_FAILED;
 }
 
 /* --- log-level -------------------------------------------------------------------------------- */
 
-struct level_options {
-	const char *level; /* NULL to show it */
-	const char *node;  /* NULL for the local node */
-	bool all;
-	bool as_json;
-};
-
 /* Returns false after printing an error. */
-static bool parse_level_options(int argc, char **argv, struct level_options *ret)
+static bool check_level_options(const struct cli *c)
 {
-	for (int i = 0; i < argc; i++) {
-		if (strcmp(argv[i], "--all") == 0) {
-			ret->all = true;
-		} else if (strcmp(argv[i], "--json") == 0) {
-			ret->as_json = true;
-		} else if (strcmp(argv[i], "--node") == 0 && i + 1 < argc && ret->node == NULL) {
-			ret->node = argv[++i];
-		} else if (ret->level == NULL && log_level_parse(argv[i]) != LOG_LEVELS) {
-			ret->level = argv[i];
-		} else {
-			(void)fprintf(
-			    stderr,
-			    "erlmcp-admin: log-level %s: expected one level (debug, info, notice, "
-			    "warning or error), and optionally --node NAME or --all\n",
-			    argv[i]);
-			return false;
-		}
+	if (c->n_args > 0 && log_level_parse(c->args[0]) == LOG_LEVELS) {
+		(void)fprintf(
+		    stderr,
+		    "erlmcp-admin: log-level %s: expected one level (debug, info, notice, "
+		    "warning or error), and optionally --node NAME or --all\n",
+		    c->args[0]);
+		return false;
 	}
-	if (ret->all && ret->node != NULL) {
+	if (cli_flag_count(c, "--node") + cli_flag_is_set(c, "--all") > 1) {
 		(void)fprintf(stderr, "erlmcp-admin: log-level: give either --node or --all\n");
 		return false;
 	}
 	return true;
 }
 
-/* Return a new array with the names of the nodes that the options select. */
-static json_t *select_nodes(struct cli *c, const struct level_options *options)
+static struct survey select_nodes(struct cli *c)
 {
+	const char *node = cli_flag_value(c, "--node");
 	char name[NODE_NAME_MAX];
 
-	if (options->all)
-		return list_members(c);
-	remote_node_name(c, options->node == NULL ? c->config.values.node_name : options->node,
-	                 name, sizeof name);
-	return json_pack("[o]", json_text(name));
+	if (cli_flag_is_set(c, "--all"))
+		return survey_of_members(c);
+	remote_node_name(c, node == NULL ? c->config.values.node_name : node, name, sizeof name);
+	return survey_of_node(c, name);
 }
 
 static void format_responses(json_t *responses, struct buf *b)
 {
-	json_auto_t *table = json_array();
+	AUTO_TEXT_TABLE table = {0};
 	const char *node;
 	json_t *text;
 
-	json_object_foreach (responses, node, text) {
-		json_t *row = json_array();
-
-		query_add_cell(row, node);
-		query_add_cell(row, json_string_value(text));
-		(void)json_array_append_new(table, row);
-	}
-	query_format_table(table, b);
+	json_object_foreach (responses, node, text)
+		text_table_add_row(&table, node, json_string_value(text));
+	text_table_format(&table, b);
 }
 
-static int show_or_set_levels(struct cli *c, const struct level_options *options)
+static int show_or_set_levels(struct cli *c)
 {
-	const bool sets = options->level != NULL;
+	const bool sets = c->n_args > 0;
 	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
-	const struct term *level = sets ? term_atom(&arena, options->level) : NULL;
+	const struct term *level = sets ? term_atom(&arena, c->args[0]) : NULL;
 	const struct remote_call call = {.module = "erlmcp_log",
 	                                 .function = sets ? "set_level" : "level",
 	                                 .args = &level,
 	                                 .n_args = sets ? 1 : 0};
-	json_auto_t *nodes = select_nodes(c, options);
+	AUTO_SURVEY survey = select_nodes(c);
 	json_auto_t *errors = json_object();
-	json_auto_t *levels = call_nodes(c, nodes, call, errors);
+	json_auto_t *levels = call_nodes(&survey, call, errors);
 	AUTO_BUF out = buf_with_limit(SIZE_MAX);
 
-	if (options->as_json)
+	if (cli_flag_is_set(c, "--json"))
 		json_write_line(&out, json_pack("{s:O, s:O}", "levels", levels, "errors", errors));
 	else
 		format_responses(levels, &out);
-	return print_outcome(&out, sets ? "set the log level" : "get the log level", levels,
-	                     errors);
+	return print_outcome(&out, &survey, "results", errors);
 }
 
-static int run_log_level(struct cli *c, int argc, char **argv)
+static int run_log_level(struct cli *c, int, char **)
 {
-	struct level_options options = {0};
 	int code;
 
-	if (!parse_level_options(argc, argv, &options))
+	if (!check_level_options(c))
 		return CLI_USAGE;
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
-		code = show_or_set_levels(c, &options);
+		code = show_or_set_levels(c);
 	config_close(&c->config);
 	return code;
 }
@@ -186,9 +149,9 @@ static int lift_on_all_members(struct cli *c, const struct term *name)
 {
 	const struct remote_call call = {
 	    .module = "erlmcp_quarantine", .function = "lift", .args = &name, .n_args = 1};
-	json_auto_t *nodes = list_members(c);
+	AUTO_SURVEY survey = survey_of_members(c);
 	json_auto_t *errors = json_object();
-	json_auto_t *responses = call_nodes(c, nodes, call, errors);
+	json_auto_t *responses = call_nodes(&survey, call, errors);
 	AUTO_BUF out = buf_with_limit(SIZE_MAX);
 
 	if (json_object_size(errors) == 0 && !was_lifted(responses)) {
@@ -199,13 +162,13 @@ static int lift_on_all_members(struct cli *c, const struct term *name)
 		return CLI_FAILED;
 	}
 	format_responses(responses, &out);
-	return print_outcome(&out, "lift the quarantine", responses, errors);
+	return print_outcome(&out, &survey, "results", errors);
 }
 
-static int run_lift_quarantine(struct cli *c, int argc, char **argv)
+static int run_lift_quarantine(struct cli *c, int, char **)
 {
 	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
-	const struct term *name = argc == 1 ? term_atom(&arena, argv[0]) : NULL;
+	const struct term *name = c->n_args == 1 ? term_atom(&arena, c->args[0]) : NULL;
 	int code;
 
 	if (name == NULL) {
@@ -240,8 +203,8 @@ static void merge_by_age(json_t *calls, const json_t *more)
 }
 
 /* Return the calls in the responses (gateway/call/inspect.h) as a new array, and add the nodes
- * whose lists are incomplete to errors. */
-static json_t *collect_calls(json_t *responses, json_t *errors)
+ * whose lists are incomplete to errors. Sets *ret_is_cut if one has too many to list. */
+static json_t *collect_calls(json_t *responses, json_t *errors, bool *ret_is_cut)
 {
 	json_t *calls = json_array();
 	const char *node;
@@ -253,6 +216,7 @@ static json_t *collect_calls(json_t *responses, json_t *errors)
 		                                     : json_opt_str(response, "error");
 		const long long omitted = json_get_int(response, "omitted");
 
+		*ret_is_cut |= omitted > 0;
 		merge_by_age(calls, json_object_get(response, "calls"));
 		if (error != NULL)
 			(void)json_object_set_new(errors, node, json_string(error));
@@ -268,28 +232,25 @@ static json_t *collect_calls(json_t *responses, json_t *errors)
 /* The tool comes last, because a client can make it misleading or long. */
 static void format_calls(const json_t *calls, struct buf *b)
 {
-	json_auto_t *table = json_pack("[[sssssss]]", "REQUEST ID", "USER", "NODE", "STATE", "AGE",
-	                               "UPSTREAM", "TOOL");
+	AUTO_TEXT_TABLE table = {0};
 	const json_t *call;
 	size_t i;
 
+	text_table_add_row(&table, "REQUEST ID", "USER", "NODE", "STATE", "AGE", "UPSTREAM",
+	                   "TOOL");
 	json_array_foreach (calls, i, call) {
 		const char *tool = json_opt_str(call, "tool");
-		json_t *row = json_array();
-		char text[64];
+		char age[64];
 
-		query_add_cell(row, json_opt_str(call, "request_id"));
-		query_add_cell(row, json_opt_str(call, "user"));
-		query_add_cell(row, json_opt_str(call, "node"));
-		(void)snprintf(text, sizeof text, "%s%s", json_get_str(call, "state"),
-		               json_get_bool(call, "awaits_input") ? " (input)" : "");
-		query_add_cell(row, text);
-		query_add_cell(row, format_duration_field(call, "age_ms", text, sizeof text));
-		query_add_cell(row, json_opt_str(call, "upstream"));
-		query_add_cell(row, tool != NULL ? tool : json_opt_str(call, "method"));
-		(void)json_array_append_new(table, row);
+		text_table_add_row(&table, json_opt_str(call, "request_id"),
+		                   json_opt_str(call, "user"), json_opt_str(call, "node"));
+		text_table_add_cellf(&table, "%s%s", json_get_str(call, "state"),
+		                     json_get_bool(call, "awaits_input") ? " (input)" : "");
+		text_table_add_cell(&table, format_duration_field(call, "age_ms", age, sizeof age));
+		text_table_add_cell(&table, json_opt_str(call, "upstream"));
+		text_table_add_cell(&table, tool != NULL ? tool : json_opt_str(call, "method"));
 	}
-	query_format_table(table, b);
+	text_table_format(&table, b);
 }
 
 void debugging_print_awaited_calls(const struct cli *c, const char *advice)
@@ -306,6 +267,8 @@ void debugging_print_awaited_calls(const struct cli *c, const char *advice)
 	listing = json_parse(buf_view(&response.out));
 	calls = json_object_get(listing, "calls");
 	format_calls(calls, &table);
+	if (json_get_int(listing, "omitted") > 0)
+		buf_printf(&table, "and %lld more\n", json_get_int(listing, "omitted"));
 	if (json_array_size(calls) > 0 && buf_text(&table) != NULL)
 		(void)fprintf(stderr, "Waiting for these calls:\n%s%s\n", buf_text(&table), advice);
 }
@@ -313,29 +276,33 @@ void debugging_print_awaited_calls(const struct cli *c, const char *advice)
 static int show_calls_in_flight(struct cli *c, bool as_json)
 {
 	const struct remote_call call = {.module = "erlmcp_calls", .function = "in_flight"};
-	json_auto_t *nodes = list_members(c);
+	AUTO_SURVEY survey = survey_of_members(c);
 	json_auto_t *errors = json_object();
-	json_auto_t *responses = call_nodes(c, nodes, call, errors);
-	json_auto_t *calls = collect_calls(responses, errors);
+	json_auto_t *responses = call_nodes(&survey, call, errors);
+	bool is_cut = false;
+	json_auto_t *calls = collect_calls(responses, errors, &is_cut);
+	const struct list_cut cut = {.items = "calls", .shown = json_array_size(calls)};
 	AUTO_BUF out = buf_with_limit(SIZE_MAX);
 
 	if (as_json)
-		json_write_line(&out, json_pack("{s:O, s:O}", "calls", calls, "errors", errors));
+		json_write_line(&out,
+		                json_pack("{s:O, s:O, s:o*}", "calls", calls, "errors", errors,
+		                          "cut", is_cut ? list_cut_encode(&cut) : NULL));
 	else if (json_array_size(calls) > 0)
 		format_calls(calls, &out);
-	else if (json_object_size(errors) < json_array_size(nodes))
+	else if (json_object_size(errors) < survey.n)
 		buf_printf(&out, "No calls are in flight%s.\n",
 		           json_object_size(errors) > 0 ? " on the nodes that could be checked"
 		                                        : "");
-	return print_outcome(&out, "list the calls", responses, errors);
+	return print_outcome(&out, &survey, "calls", errors);
 }
 
-static int run_in_flight(struct cli *c, int argc, char **argv)
+static int run_in_flight(struct cli *c, int, char **)
 {
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
 	if (code == CLI_OK)
-		code = show_calls_in_flight(c, cli_has_flag(argc, argv, "--json"));
+		code = show_calls_in_flight(c, cli_flag_is_set(c, "--json"));
 	config_close(&c->config);
 	return code;
 }
