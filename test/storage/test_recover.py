@@ -9,7 +9,6 @@ import re
 import shutil
 import subprocess
 import threading
-import time
 
 import pytest
 
@@ -415,22 +414,6 @@ def test_recover_while_empty_nodes_run(cluster):
     )
     assert [output.count(f"  {node.name} ") for node in cluster.nodes] == [1, 1, 1], output
     assert "certainly committed" not in output, output
-
-
-@pytest.mark.timing
-def test_recover_with_frozen_members(cluster):
-    """a preview waits once for all frozen members, but the recovery itself outlasts a pause"""
-    first, *others = cluster.nodes
-    first.kill9()
-    for node in others:
-        node.pause()
-    start = time.monotonic()
-    output = first.admin("cluster", "recover").output
-    assert time.monotonic() - start < 4
-    assert output.count("NOT RESPONDING: presumed lost") == 2, output
-    threading.Timer(4, others[0].cont).start()
-    expect_rejection(first, "cannot recover while a majority", "cluster", "recover", "--yes")
-    others[1].cont()
 
 
 def test_recover(cluster):

@@ -5,10 +5,7 @@
 struct survey;
 
 /* Contact all nodes of the survey at once. Afterward, those that do not run or cannot be reached
- * are SURVEY_SILENT.
- *
- * Set is_patient before a change that is safe only if those nodes are really gone. A node that
- * times out then gets further attempts, which outlast a pause of several seconds. */
-void probe_nodes(struct survey *survey, bool is_patient);
+ * are SURVEY_SILENT. */
+void probe_nodes(struct survey *survey);
 
 #endif

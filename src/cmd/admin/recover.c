@@ -45,8 +45,7 @@ static bool withdraw_credentials(const struct cli *c, struct store *s, uint64_t 
 
 /* Contact the other members over Erlang distribution, the same path that they use to reach each
  * other. Returns false after printing an error. */
-static bool probe_members(struct cli *c, const struct recovery_info *r, bool confirmed,
-                          struct probe_result *ret)
+static bool probe_members(struct cli *c, const struct recovery_info *r, struct probe_result *ret)
 {
 	struct dist_client *client = remote_open(c);
 	AUTO_SURVEY survey = {.cli = c};
@@ -61,7 +60,7 @@ static bool probe_members(struct cli *c, const struct recovery_info *r, bool con
 		if (r->log.members[i].id != r->identity.raft_id)
 			(void)survey_add(&survey, r->log.members[i].name);
 	}
-	probe_nodes(&survey, confirmed);
+	probe_nodes(&survey);
 	*ret = (struct probe_result){0};
 	for (size_t i = 0; i < r->log.n_members; i++) {
 		const struct offline_member *m = &r->log.members[i];
@@ -187,7 +186,7 @@ static int run_recovery(struct cli *c, struct store *s, bool confirmed)
 
 	if (recovery_inspect(c->config.values.data_dir, s, &r, error) != ST_OK)
 		return offline_fail(c, error);
-	if (!probe_members(c, &r, confirmed, &probe))
+	if (!probe_members(c, &r, &probe))
 		return CLI_FAILED;
 	show_log(&r, s);
 	show_members(&r, &probe);

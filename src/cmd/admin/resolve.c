@@ -363,7 +363,7 @@ static int discard_cluster(struct resolve *r, const struct compared_cluster *dis
 		if (!is_member(kept, discarded->members[i]))
 			(void)survey_add(&survey, discarded->members[i]);
 	}
-	probe_nodes(&survey, false);
+	probe_nodes(&survey);
 	SURVEY_EACH (member, &survey) {
 		if (!discard_member(r, discarded, member))
 			code = CLI_FAILED;

@@ -159,7 +159,7 @@ static bool report_running_member(const struct cli *c, const struct survey_membe
 /* Seeds that were all started empty have formed a cluster, and a majority of them would go on
  * serving it. From now on they cannot form one, because that needs this node to be empty too. A
  * member that returns later with its data is rejected, and raises the split-brain alarm. */
-static bool check_no_other_cluster(struct cli *c, bool dry_run)
+static bool check_no_other_cluster(struct cli *c)
 {
 	const struct node_config *v = &c->config.values;
 	AUTO_SURVEY seeds = {.cli = c};
@@ -169,7 +169,7 @@ static bool check_no_other_cluster(struct cli *c, bool dry_run)
 		if (strcmp(v->expected[i], v->node_name) != 0)
 			(void)survey_add(&seeds, v->expected[i]);
 	}
-	probe_nodes(&seeds, !dry_run);
+	probe_nodes(&seeds);
 	SURVEY_EACH (seed, &seeds)
 		found |= report_running_member(c, seed);
 	return !found;
@@ -211,11 +211,10 @@ static bool check_needs(const struct cli *c, const struct store *s, size_t *ret_
 }
 
 /* Run all checks, so that one attempt names every obstacle. */
-static bool check_restorable(struct cli *c, const struct store *s, bool dry_run,
-                             size_t *ret_warnings)
+static bool check_restorable(struct cli *c, const struct store *s, size_t *ret_warnings)
 {
 	const bool is_empty = check_data_dir_empty(c);
-	const bool is_alone = check_no_other_cluster(c, dry_run);
+	const bool is_alone = check_no_other_cluster(c);
 
 	return check_needs(c, s, ret_warnings) && is_empty && is_alone;
 }
@@ -229,7 +228,7 @@ static int restore_locked(struct cli *c, const struct archive_header *header, st
 
 	if (code >= 0)
 		return code;
-	if (!check_restorable(c, s, dry_run, &n_warnings) || !discard_sign_ins(c, s) ||
+	if (!check_restorable(c, s, &n_warnings) || !discard_sign_ins(c, s) ||
 	    !offline_suspend_keys(c, s, store_index(s) + 1, &n_keys))
 		return CLI_FAILED;
 	offline_warn_about_revocations("after the backup");
