@@ -263,7 +263,7 @@ static int request_backup(struct cli *c, const char *path)
 	return CLI_FAILED;
 }
 
-int backup_command(struct cli *c, int, char **)
+int backup_command(struct cli *c)
 {
 	char path[PATH_MAX + 256];
 	char cwd[PATH_MAX];

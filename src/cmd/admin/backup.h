@@ -8,7 +8,7 @@ struct store;
 
 /* Run `erlmcp-admin backup [verify | salvage | fetch] FILE`: write a backup, or verify one offline.
  * Returns the process exit code. */
-int backup_command(struct cli *c, int argc, char **argv);
+int backup_command(struct cli *c);
 
 /* Verify the backup at path, or on standard input if path is "-", and load it into the empty store
  * s. On failure, print the file, offset, cause and remedy, and return false. */

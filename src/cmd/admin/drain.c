@@ -74,7 +74,7 @@ static int wait_until_drained(struct cli *c)
 	return code;
 }
 
-int drain_command(struct cli *c, int, char **)
+int drain_command(struct cli *c)
 {
 	const bool cancel = cli_flag_is_set(c, "--cancel");
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);

@@ -7,6 +7,6 @@ struct cli;
 /* Run `erlmcp-admin drain [--no-wait | --cancel]`. Returns CLI_OK once no work remains on the node,
  * CLI_FAILED if some remains after drain_timeout or the node cannot drain, or CLI_DOWN if it is
  * unreachable. With either flag, it returns as soon as the node has accepted the request. */
-int drain_command(struct cli *c, int argc, char **argv);
+int drain_command(struct cli *c);
 
 #endif

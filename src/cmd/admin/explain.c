@@ -411,7 +411,7 @@ static void print_last_events(const struct cli *c)
 	incident_close(&s);
 }
 
-int explain_command(struct cli *c, int, char **)
+int explain_command(struct cli *c)
 {
 	const bool json = cli_flag_is_set(c, "--json");
 	const char *node = c->args[0];

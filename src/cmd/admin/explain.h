@@ -8,7 +8,7 @@ struct cli;
 
 /* Run `erlmcp-admin explain [NODE] [--json]`, which prints why a node is in its current state.
  * Returns the process exit code. */
-int explain_command(struct cli *c, int argc, char **argv);
+int explain_command(struct cli *c);
 
 /* Fetch the JSON explanation of a node's state, from the local node if node is NULL. On CLI_OK,
  * *ret holds the response and the caller must buf_close() it. Otherwise prints an error and returns

@@ -303,7 +303,7 @@ static int print_logs(struct log_reader *r)
 	return code;
 }
 
-int logs_show(struct cli *c, int, char **)
+int logs_show(struct cli *c)
 {
 	struct log_reader r = {
 	    .cli = c, .filter = json_object(), .positions = json_object(), .silent = json_object()};

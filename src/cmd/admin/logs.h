@@ -7,6 +7,6 @@ struct cli;
 /* Run `erlmcp-admin logs`. Returns a CLI_* exit code: CLI_FAILED if the upstream is unknown or a
  * node did not respond, and CLI_DOWN if none did. With --follow, it runs until it is interrupted or
  * its output is closed. */
-int logs_show(struct cli *c, int argc, char **argv);
+int logs_show(struct cli *c);
 
 #endif

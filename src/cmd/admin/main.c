@@ -85,7 +85,7 @@ static int watch_status(struct cli *c, bool json)
 	return ADMIN_SERVING;
 }
 
-static int show_cluster_status(struct cli *c, int, char **)
+static int show_cluster_status(struct cli *c)
 {
 	const bool json = cli_flag_is_set(c, "--json");
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);

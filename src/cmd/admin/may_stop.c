@@ -416,7 +416,7 @@ int may_stop_wait(struct cli *c, const char *node, long wait_s)
 	return code;
 }
 
-int may_stop_command(struct cli *c, int, char **)
+int may_stop_command(struct cli *c)
 {
 	const char *name = c->args[0];
 	const char *wait = cli_flag_value(c, "--wait");

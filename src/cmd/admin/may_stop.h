@@ -10,7 +10,7 @@ struct cli;
 
 /* Run `erlmcp-admin may-stop [NODE] [--wait SECONDS]`. Returns the exit code: 0 if the cluster
  * would keep serving without NODE, 1 if not, and 2 if the local node cannot be queried. */
-int may_stop_command(struct cli *c, int argc, char **argv);
+int may_stop_command(struct cli *c);
 
 /* Like may_stop_command(), with the configuration loaded and a full node name. While it waits, for
  * up to wait_s seconds, it prints each new reason to stderr. */

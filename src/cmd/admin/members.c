@@ -265,7 +265,7 @@ static int run_order(struct cli *c, const char *const *args, size_t n)
 	return code;
 }
 
-int members_command(struct cli *c, int, char **)
+int members_command(struct cli *c)
 {
 	const bool is_transfer = strcmp(c->subcommand, "transfer-leader") == 0;
 	const char *args[ARGS_MAX] = {is_transfer ? "transfer_leader" : c->subcommand};
@@ -278,7 +278,7 @@ int members_command(struct cli *c, int, char **)
 	return run_order(c, args, n);
 }
 
-int members_bootstrap_command(struct cli *c, int, char **)
+int members_bootstrap_command(struct cli *c)
 {
 	AUTO_BUF names = buf_with_limit(SIZE_MAX);
 	const char *args[ARGS_MAX] = {"bootstrap"};

@@ -23,7 +23,7 @@ static int print_reference(void)
 	return code;
 }
 
-int metrics_command(struct cli *c, int, char **)
+int metrics_command(struct cli *c)
 {
 	int code;
 

@@ -7,6 +7,6 @@ struct cli;
 /* Run `erlmcp-admin metrics [runbook | PATTERN]`, which prints the local node's metrics. With
  * --reference it describes all metrics instead and needs no running node. Returns the process exit
  * code. */
-int metrics_command(struct cli *c, int argc, char **argv);
+int metrics_command(struct cli *c);
 
 #endif

@@ -205,7 +205,7 @@ static int run_recovery(struct cli *c, struct store *s, bool confirmed)
 	return CLI_OK;
 }
 
-int recover_command(struct cli *c, int, char **)
+int recover_command(struct cli *c)
 {
 	const bool confirmed = cli_flag_is_set(c, "--yes");
 	struct store *s = NULL;

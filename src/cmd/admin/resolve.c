@@ -447,7 +447,7 @@ static int open_and_resolve(struct cli *c, const char *node, const char *keep, b
 	return code;
 }
 
-int resolve_command(struct cli *c, int, char **)
+int resolve_command(struct cli *c)
 {
 	const bool confirmed = cli_flag_is_set(c, "--yes");
 	const char *keep = cli_flag_value(c, "--keep");

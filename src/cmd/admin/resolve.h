@@ -8,6 +8,6 @@ struct cli;
 /* Run `erlmcp-admin cluster resolve NODE --keep THIS|THAT [--yes]`. Prints the differences between
  * the local cluster (THIS) and NODE's cluster (THAT). With --yes, the members of the cluster that
  * is not kept move their data aside. Returns the process exit code. */
-int resolve_command(struct cli *c, int argc, char **argv);
+int resolve_command(struct cli *c);
 
 #endif

@@ -272,7 +272,7 @@ static int restore_backup(struct cli *c, const char *path, bool dry_run)
 	return code;
 }
 
-int restore_command(struct cli *c, int, char **)
+int restore_command(struct cli *c)
 {
 	const bool dry_run = cli_flag_is_set(c, "--dry-run");
 	int code = cli_load_config(c, CLI_LOAD_OFFLINE);

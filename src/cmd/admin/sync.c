@@ -305,7 +305,7 @@ static int full_sync(struct cli *c, bool *ret_completed)
 	return response.exit_code;
 }
 
-int sync_command(struct cli *c, int, char **)
+int sync_command(struct cli *c)
 {
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 	bool completed = true;

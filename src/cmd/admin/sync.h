@@ -10,7 +10,7 @@ struct cli;
  * members are in sync, --json prints the node's raw report, and --full runs a consistency check
  * first. Returns the exit code: 0 if all members are in sync, 1 if not, and 2 if the local node
  * cannot be queried. */
-int sync_command(struct cli *c, int argc, char **argv);
+int sync_command(struct cli *c);
 
 /* Render a `cluster sync` JSON report into the empty buffer b as one line that lists the lagging
  * members, with a progress bar for each snapshot transfer. Returns ST_MALFORMED for an invalid

@@ -854,7 +854,7 @@ static int run_on_members(struct cli *c, bool updates, bool restarts)
 	return print_report(&survey, by_node, c->args[0]);
 }
 
-int upstreams_show(struct cli *c, int, char **)
+int upstreams_show(struct cli *c)
 {
 	const bool as_json = cli_flag_is_set(c, "--json");
 	const bool updates = c->n_args > 0 && strcmp(c->args[0], "update") == 0;

@@ -15,6 +15,6 @@ struct cli;
  * With `update UPSTREAM`, have all members reinstall its package, and wait for them. With
  * `restart UPSTREAM`, have them replace its processes. Returns
  * CLI_FAILED unless all succeed. */
-int upstreams_show(struct cli *c, int, char **);
+int upstreams_show(struct cli *c);
 
 #endif

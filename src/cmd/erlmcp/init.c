@@ -100,7 +100,7 @@ static char **build_script_arguments(const struct cli *c)
 	return args;
 }
 
-int run_init(struct cli *c, int, char **)
+int run_init(struct cli *c)
 {
 	char **args;
 	int code;

@@ -9,6 +9,6 @@ struct cli;
 
 /* Run `erlmcp init`: read the servers file, and replace this process with
  * scripts/init-deployment.sh. Returns an exit code only after printing an error. */
-int run_init(struct cli *c, int argc, char **argv);
+int run_init(struct cli *c);
 
 #endif

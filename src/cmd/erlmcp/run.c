@@ -219,7 +219,7 @@ static bool needs_record(const struct cli *c)
 	return c->n_options > 0 || access(path, F_OK) == 0;
 }
 
-int run_foreground(struct cli *c, int, char **)
+int run_foreground(struct cli *c)
 {
 	json_auto_t *servers = NULL;
 	int code = prepare_start(c, &servers);
@@ -443,7 +443,7 @@ static int start_daemon(struct cli *c, const json_t *servers)
 	return code;
 }
 
-int run_start(struct cli *c, int, char **)
+int run_start(struct cli *c)
 {
 	json_auto_t *servers = NULL;
 	int code = prepare_start(c, &servers);
@@ -487,7 +487,7 @@ static int stop_and_wait(struct cli *c, bool now)
 	return code;
 }
 
-int run_stop(struct cli *c, int, char **)
+int run_stop(struct cli *c)
 {
 	int code = cli_load_config(c, CLI_LOAD_OFFLINE);
 
@@ -602,7 +602,7 @@ static int stop_if_restartable(struct cli *c, bool now)
 	return stop_and_wait(c, now);
 }
 
-int run_restart(struct cli *c, int, char **)
+int run_restart(struct cli *c)
 {
 	json_auto_t *servers = NULL;
 	int code = prepare_start(c, &servers);

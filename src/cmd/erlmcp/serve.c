@@ -262,7 +262,7 @@ static int check_options(const struct cli *c)
 	return CLI_OK;
 }
 
-int run_serve(struct cli *c, int, char **)
+int run_serve(struct cli *c)
 {
 	struct local_cluster_config config = {.name = "serve", .log_level = "notice", .n_nodes = 1};
 	const char *nodes = cli_flag_value(c, "--nodes");

@@ -369,7 +369,7 @@ static int create_local_bridge(struct cli *c, struct bridge_driver *d)
 	                      : code;
 }
 
-int run_stdio(struct cli *c, int, char **)
+int run_stdio(struct cli *c)
 {
 	struct bridge_driver d = {.ca_file = cli_flag_value(c, "--ca-file"),
 	                          .token_file = cli_flag_value(c, "--token-file"),

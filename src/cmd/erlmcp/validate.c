@@ -191,7 +191,7 @@ static void drop_problems_of_host(json_t *problems)
 	}
 }
 
-int run_validate(struct cli *c, int, char **)
+int run_validate(struct cli *c)
 {
 	const bool loaded = cli_load_config(c, CLI_LOAD_OFFLINE) == CLI_OK || c->config.bad_options;
 	const bool online = cli_flag_is_set(c, "--online");

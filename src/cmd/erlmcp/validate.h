@@ -6,7 +6,7 @@ struct cli;
 
 /* Run `erlmcp validate [--json]`: check the configuration and print its problems.
  * Returns CLI_OK, CLI_CONFIG if there is an error, or CLI_FAILED if out of memory. */
-int run_validate(struct cli *c, int argc, char **argv);
+int run_validate(struct cli *c);
 
 /* Print to stderr the problems that `erlmcp validate` finds in the loaded c->config, except for
  * those that cli_print_diagnostics() prints. Gives up after a few seconds if a file hangs. */

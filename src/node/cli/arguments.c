@@ -204,8 +204,6 @@ static bool add_rest(struct cli *c, const struct cli_command *cmd, int n_rest, c
 	}
 	for (int i = 1; i < n_rest; i++)
 		c->args[c->n_args++] = rest[i];
-	for (int i = !cmd->takes_server_command; i < n_rest; i++)
-		c->argv[c->argc++] = rest[i];
 	if (cmd->takes_server_command || (c->n_args >= cmd->min_args && c->n_args <= cmd->max_args))
 		return true;
 	(void)fprintf(stderr, "%s: %s: too %s arguments\n", c->program, cmd->name,
@@ -268,9 +266,6 @@ static int add_flag(struct cli *c, const struct cli_command *cmd, const struct g
 	}
 	c->flags[c->n_flags++] =
 	    (struct cli_given_flag){flag->name, flag->value != NULL ? optarg : NULL};
-	c->argv[c->argc++] = xstrndup(argv[0], strlen(flag->name));
-	if (flag->value != NULL)
-		c->argv[c->argc++] = optarg;
 	return optind - 1;
 }
 
@@ -284,10 +279,8 @@ static int add_other_word(struct cli *c, const struct cli_command *cmd, int argc
 		refuse_option(c, cmd, argv[0]);
 		return 0;
 	}
-	if (argv[0] != c->subcommand) {
-		c->argv[c->argc++] = argv[0];
+	if (argv[0] != c->subcommand)
 		c->args[c->n_args++] = argv[0];
-	}
 	return 1;
 }
 
@@ -330,7 +323,6 @@ static const struct cli_command *select_subcommand(struct cli *c, int argc, char
 		return NULL;
 	}
 	c->subcommand = argv[i];
-	c->argv[c->argc++] = argv[i];
 	cmd = cli_find_command(c->help, c->command, c->subcommand);
 	if (cmd == NULL)
 		cli_report_unknown_command(c->help, c->command, c->subcommand);
@@ -419,7 +411,6 @@ const struct cli_command *cli_parse_arguments(struct cli *c, int argc, char **ar
 		return NULL;
 	c->args = (const char **)xcalloc((size_t)argc, sizeof *c->args);
 	c->flags = xcalloc((size_t)argc, sizeof *c->flags);
-	c->argv = (char **)xcalloc(2 * (size_t)argc, sizeof *c->argv);
 	return parse_command(c, argc - n, argv + n, ret_code);
 }
 
@@ -427,5 +418,4 @@ void cli_free_arguments(struct cli *c)
 {
 	free((void *)c->args);
 	free(c->flags);
-	free((void *)c->argv);
 }

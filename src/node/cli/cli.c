@@ -303,15 +303,6 @@ int cli_relay(struct cli *c, const char *command, const char *const *args, size_
 	return response.exit_code;
 }
 
-bool cli_has_flag(int argc, char **argv, const char *flag)
-{
-	for (int i = 0; i < argc; i++) {
-		if (strcmp(argv[i], flag) == 0)
-			return true;
-	}
-	return false;
-}
-
 #define UNTRUSTED_FILE_FIX "run as its owner (sudo -u), and let only the owner write (chmod go-w)"
 
 /* dir and subdirectory locate the file. fix applies unless st has a fix of its own. */
@@ -400,7 +391,7 @@ static int run_command(struct cli *c, const struct cli_command *cmd)
 	/* The nodes of `serve` and `stdio` are not in that directory. */
 	if (c->dir != NULL && cmd->group != CLI_GROUP_TRY)
 		hints_add_directory(c->dir, prints_advice(c));
-	return cmd->run(c, c->argc, c->argv);
+	return cmd->run(c);
 }
 
 int cli_main(struct cli *c, int argc, char **argv)

@@ -39,16 +39,11 @@ struct cli {
 	size_t n_args;
 	struct cli_given_flag *flags; /* in the order given; see cli_flag_value() */
 	size_t n_flags;
-	char **argv; /* flags and arguments, for the commands that still parse them */
-	int argc;
 	struct config config;
 };
 
 /* Parse the arguments of main() and run the command that they name. Returns the exit code. */
 int cli_main(struct cli *c, int argc, char **argv);
-
-/* Return true if flag appears in argv. */
-bool cli_has_flag(int argc, char **argv, const char *flag);
 
 /* The purpose for which the configuration is loaded, which determines how errors are handled. */
 enum cli_load_mode {

@@ -50,7 +50,7 @@ struct cli_command {
 	const struct cli_flag *settings; /* configuration options that its help points out */
 	bool no_settings;          /* --KEY VALUE after the name is not a configuration option */
 	bool takes_server_command; /* its arguments, of any number, must follow "--" */
-	int (*run)(struct cli *c, int argc, char **argv); /* returns the exit code */
+	int (*run)(struct cli *c); /* returns the exit code */
 };
 
 /* Return whether word is the first word of the command's name. */

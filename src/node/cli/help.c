@@ -249,7 +249,7 @@ static void print_exit_codes(const struct cli_help *p)
 	}
 }
 
-int cli_cmd_help(struct cli *c, int, char **)
+int cli_cmd_help(struct cli *c)
 {
 	if (c->n_args == 0) {
 		print_overview(c->help);
@@ -333,13 +333,13 @@ static void print_roff_group(const struct cli_help *p, enum cli_group group)
 	}
 }
 
-int cli_cmd_version(struct cli *c, int, char **)
+int cli_cmd_version(struct cli *c)
 {
 	(void)printf("%s %s\n", c->program, ERLMCP_VERSION);
 	return CLI_OK;
 }
 
-int cli_cmd_man(struct cli *c, int, char **)
+int cli_cmd_man(struct cli *c)
 {
 	const struct cli_help *p = c->help;
 
@@ -515,7 +515,7 @@ static void print_zsh_completion(const struct cli_help *p)
 	(void)printf(" %s\nfi\n", p->program);
 }
 
-int cli_cmd_completion(struct cli *c, int, char **)
+int cli_cmd_completion(struct cli *c)
 {
 	if (strcmp(c->args[0], "bash") == 0) {
 		print_bash_completion(c->help);

@@ -35,17 +35,17 @@ void cli_report_unknown_command(const struct cli_help *p, const char *first, con
 
 /* Implement the `help` command: list the commands by task, describe the one that c->args names, or
  * list the exit codes. Returns CLI_OK, or CLI_USAGE for an unknown topic. */
-int cli_cmd_help(struct cli *c, int argc, char **argv);
+int cli_cmd_help(struct cli *c);
 
 /* Implement the `version` command: print the program name and version. Returns CLI_OK. */
-int cli_cmd_version(struct cli *c, int argc, char **argv);
+int cli_cmd_version(struct cli *c);
 
 /* Print the program's section 1 man page to stdout in roff format. Returns CLI_OK. */
-int cli_cmd_man(struct cli *c, int argc, char **argv);
+int cli_cmd_man(struct cli *c);
 
 /* Print the completion script for the shell named by c->args[0]. Returns CLI_OK, or CLI_USAGE if
  * the shell is neither bash nor zsh. */
-int cli_cmd_completion(struct cli *c, int argc, char **argv);
+int cli_cmd_completion(struct cli *c);
 
 /* Print the synopsis, description, options and example of a command to stdout. first is the first
  * word of an existing command. If that needs a second word and words has none, list the choices. */

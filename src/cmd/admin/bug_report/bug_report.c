@@ -393,7 +393,7 @@ static int write_new_archive(struct cli *c, const char *path, bool *ret_complete
 	return error;
 }
 
-int bug_report_command(struct cli *c, int, char **)
+int bug_report_command(struct cli *c)
 {
 	const int code = cli_load_config(c, CLI_LOAD_CONNECT);
 	bool complete = true;

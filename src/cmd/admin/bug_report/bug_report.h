@@ -4,8 +4,8 @@
 
 struct cli;
 
-/* Write the public diagnostics of all reachable members to a new tar archive, named by argv[0].
+/* Write the public diagnostics of all reachable members to a new tar archive, named by c->args[0].
  * Returns CLI_OK if it was written, even if some members did not respond. */
-int bug_report_command(struct cli *c, int argc, char **argv);
+int bug_report_command(struct cli *c);
 
 #endif

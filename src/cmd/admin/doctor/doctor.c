@@ -499,7 +499,7 @@ void doctor_print_public(struct cli *c, struct buf *b)
 	json_decref(d.all_findings);
 }
 
-int doctor_show(struct cli *c, int, char **)
+int doctor_show(struct cli *c)
 {
 	struct doctor d = {
 	    .cli = c, .all_findings = json_array(), .json = cli_flag_is_set(c, "--json")};

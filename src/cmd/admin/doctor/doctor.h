@@ -10,7 +10,7 @@ enum { DOCTOR_OK = 0, DOCTOR_WARNING = 1, DOCTOR_FAILURE = 2 };
 
 /* Run `erlmcp-admin doctor [--json]`: perform all checks and print the findings. Returns the
  * highest severity found as the exit code: DOCTOR_OK, DOCTOR_WARNING or DOCTOR_FAILURE. */
-int doctor_show(struct cli *c, int argc, char **argv);
+int doctor_show(struct cli *c);
 
 /* Perform all checks, and append the public form of each finding (lib/os/public_log.h) to b, one
  * per line. The configuration must be loaded with CLI_LOAD_DIAGNOSE. */

@@ -290,7 +290,7 @@ static int report_missing_nodes(const struct survey *survey, const struct incide
 	return code;
 }
 
-int timeline_show(struct cli *c, int, char **)
+int timeline_show(struct cli *c)
 {
 	AUTO_SURVEY survey = {0};
 	struct timeline_options opts;

@@ -9,6 +9,6 @@ struct cli;
  * there are none, those of all members. Returns a CLI_* exit code.
  *
  * Arguments: [--since TIME] [--node NODE] [--json] [RECORDER...] */
-int timeline_show(struct cli *c, int argc, char **argv);
+int timeline_show(struct cli *c);
 
 #endif

@@ -278,7 +278,7 @@ static bool is_json_object(const char *text)
 	return payload_is_object(value);
 }
 
-static int can_i_command(struct cli *c, int, char **)
+static int can_i_command(struct cli *c)
 {
 	struct question q;
 	int code;

@@ -315,7 +315,7 @@ static int print_calls(struct cli *c, const json_t *filter, size_t skip)
 	return list->responded == 0 ? CLI_DOWN : code;
 }
 
-static int calls_show(struct cli *c, int, char **)
+static int calls_show(struct cli *c)
 {
 	json_auto_t *filter =
 	    json_pack("{s:i, s:b, s:b}", "limit", LIMIT_DEFAULT, "files", true, "gaps", true);

@@ -344,7 +344,7 @@ static int run_report(struct usage_report *report)
 	return responded ? code : CLI_DOWN;
 }
 
-int usage_command(struct cli *c, int, char **)
+int usage_command(struct cli *c)
 {
 	json_auto_t *filter = json_pack("{s:o}", "since", node_lines_parse_time("--since", "7d"));
 	json_auto_t *nodes = json_array();

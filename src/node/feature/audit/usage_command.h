@@ -5,6 +5,6 @@
 struct cli;
 
 /* Run the command and return its exit code. */
-int usage_command(struct cli *c, int argc, char **argv);
+int usage_command(struct cli *c);
 
 #endif

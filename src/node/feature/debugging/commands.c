@@ -118,7 +118,7 @@ static int show_or_set_levels(struct cli *c)
 	return print_outcome(&out, &survey, "results", errors);
 }
 
-static int run_log_level(struct cli *c, int, char **)
+static int run_log_level(struct cli *c)
 {
 	int code;
 
@@ -165,7 +165,7 @@ static int lift_on_all_members(struct cli *c, const struct term *name)
 	return print_outcome(&out, &survey, "results", errors);
 }
 
-static int run_lift_quarantine(struct cli *c, int, char **)
+static int run_lift_quarantine(struct cli *c)
 {
 	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
 	const struct term *name = c->n_args == 1 ? term_atom(&arena, c->args[0]) : NULL;
@@ -297,7 +297,7 @@ static int show_calls_in_flight(struct cli *c, bool as_json)
 	return print_outcome(&out, &survey, "calls", errors);
 }
 
-static int run_in_flight(struct cli *c, int, char **)
+static int run_in_flight(struct cli *c)
 {
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 

@@ -192,7 +192,7 @@ static void format_homes(const char *directory, const json_t *homes, struct buf 
 	buf_printf(b, "The files are in %s/ID/home.\n", directory);
 }
 
-static int list_command(struct cli *c, int, char **)
+static int list_command(struct cli *c)
 {
 	AUTO_BUF out = buf_with_limit(SIZE_MAX);
 	json_auto_t *homes = NULL;
@@ -270,7 +270,7 @@ static int clear_home(struct cli *c, const char *directory, const char *id)
 	return send_request(c, HOMES_CLEARED_REQUEST, detail, path);
 }
 
-static int clear_command(struct cli *c, int, char **)
+static int clear_command(struct cli *c)
 {
 	char directory[PATH_MAX];
 	int code = find_directory(c, directory);

@@ -55,7 +55,7 @@ static int call_node(struct cli *c, const char *const *args, size_t n_args, json
 	return code;
 }
 
-static int key_create_command(struct cli *c, int, char **)
+static int key_create_command(struct cli *c)
 {
 	static const char *const options[] = {"--groups", "--scopes", "--expires"};
 	const char *args[2 + 2 * ARRAY_LEN(options)] = {"create_key", cli_flag_value(c, "--user")};
@@ -94,7 +94,7 @@ static int await_quorum(struct cli *c)
 	return CLI_OK;
 }
 
-static int key_reinstate_command(struct cli *c, int, char **)
+static int key_reinstate_command(struct cli *c)
 {
 	const char *exceptions = cli_flag_value(c, "--except");
 	const char *const args[] = {"reinstate_keys", exceptions != NULL ? exceptions : ""};
@@ -123,7 +123,7 @@ static int change_access(struct cli *c)
 	return call_node(c, (const char *const[]){function, c->args[0]}, 2, NULL);
 }
 
-static int access_change_command(struct cli *c, int, char **)
+static int access_change_command(struct cli *c)
 {
 	return change_access(c);
 }
@@ -237,7 +237,7 @@ static int print_listing(struct cli *c, const char *function, const struct colum
 	return code;
 }
 
-static int key_list_command(struct cli *c, int, char **)
+static int key_list_command(struct cli *c)
 {
 	static const struct column columns[COLUMNS + 1] = {{"ID", "id"},
 	                                                   {"USER", "user"},
@@ -250,7 +250,7 @@ static int key_list_command(struct cli *c, int, char **)
 	return print_listing(c, "list_keys", columns);
 }
 
-static int user_list_command(struct cli *c, int, char **)
+static int user_list_command(struct cli *c)
 {
 	static const struct column columns[COLUMNS + 1] = {{"USER", "user"},
 	                                                   {"STATUS", "blocked"},
@@ -316,7 +316,7 @@ static int fetch_user(struct cli *c, const char *name, json_t **ret)
 	return code;
 }
 
-static int user_show_command(struct cli *c, int, char **)
+static int user_show_command(struct cli *c)
 {
 	static const struct column summary[COLUMNS + 1] = {{"USER", "user"},
 	                                                   {"STATUS", "blocked"},
@@ -353,7 +353,7 @@ static int user_show_command(struct cli *c, int, char **)
 }
 
 /* The nodes revoke connections in the background, so wait for their first attempt. */
-static int user_remove_command(struct cli *c, int, char **)
+static int user_remove_command(struct cli *c)
 {
 	int code = change_access(c);
 	json_auto_t *user = NULL;
@@ -376,7 +376,7 @@ static int user_remove_command(struct cli *c, int, char **)
 }
 
 /* Waits for as long as the provider keeps confirming revocations. */
-static int connections_revoke_command(struct cli *c, int, char **)
+static int connections_revoke_command(struct cli *c)
 {
 	const char *upstream = c->args[0];
 	int code = call_node(c, (const char *const[]){"revoke_connections", upstream}, 2, NULL);

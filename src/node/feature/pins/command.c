@@ -283,7 +283,7 @@ static int write_or_compare(struct cli *c, const struct pin_options *options)
 	return is_partial ? failure : code;
 }
 
-static int run_pin(struct cli *c, int, char **)
+static int run_pin(struct cli *c)
 {
 	struct pin_options options = {.upstream = c->args[0],
 	                              .path = cli_flag_value(c, "--file"),

@@ -497,7 +497,7 @@ static int select_node(struct command *command)
 	return code;
 }
 
-static int run_command(struct cli *c, int, char **)
+static int run_command(struct cli *c)
 {
 	const char *user = getenv(getenv("SUDO_USER") != NULL ? "SUDO_USER" : "USER");
 	struct command command = {

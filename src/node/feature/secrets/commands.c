@@ -231,7 +231,7 @@ static int list_secrets(struct cli *c, bool as_json)
 	return CLI_OK;
 }
 
-int secret_command(struct cli *c, int, char **)
+int secret_command(struct cli *c)
 {
 	const bool lists = strcmp(c->subcommand, "list") == 0;
 	int code = lists ? survey_connect_local(c) : cli_load_config(c, CLI_LOAD_CONNECT);

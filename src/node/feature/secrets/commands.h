@@ -5,6 +5,6 @@
 struct cli;
 
 /* Run c->subcommand, which is set, list or remove. Returns the exit code. */
-int secret_command(struct cli *c, int, char **);
+int secret_command(struct cli *c);
 
 #endif

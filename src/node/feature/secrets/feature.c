@@ -115,17 +115,16 @@ static const char *share_with_service(const char *path)
 	return NULL;
 }
 
-static int key_command(struct cli *c, int argc, char **argv)
+static int key_command(struct cli *c)
 {
-	const bool rotate = strcmp(argv[0], "rotate") == 0;
+	const bool rotate = strcmp(c->subcommand, "rotate") == 0;
 	char target[PATH_MAX];
-	const char *path = realpath(argv[1], target) != NULL ? target : argv[1];
+	const char *path = realpath(c->args[0], target) != NULL ? target : c->args[0];
 	struct keyring keyring = {0};
 	const char *cause = NULL;
 	struct stat old;
 	struct buf text = buf_with_limit(SIZE_MAX);
 
-	(void)argc;
 	if (lstat(path, &old) == 0 && !rotate)
 		cause = "it exists; use `secrets-key rotate` to add a key";
 	else if (!rotate || key_file_read(path, &text, &keyring, &cause) == ST_OK)
@@ -133,12 +132,12 @@ static int key_command(struct cli *c, int argc, char **argv)
 	if (cause == NULL && !rotate)
 		cause = share_with_service(path);
 	if (cause != NULL)
-		(void)fprintf(stderr, "%s: cannot %s %s: %s\n", c->program, argv[0], argv[1],
-		              cause);
+		(void)fprintf(stderr, "%s: cannot %s %s: %s\n", c->program, c->subcommand,
+		              c->args[0], cause);
 	else
 		(void)printf("Added key %s. Copy %s to every node, and keep a copy apart from the "
 		             "backups.\n",
-		             keyring.keys[keyring.sealing].id, argv[1]);
+		             keyring.keys[keyring.sealing].id, c->args[0]);
 	key_file_wipe(&text, &keyring);
 	return cause == NULL ? CLI_OK : CLI_FAILED;
 }
