@@ -29,6 +29,7 @@ def pytest_addoption(parser, pluginmanager):
 
 def pytest_configure():
     os.environ["LAB_BUILD"] = build_directory()  # absolute, for child processes
+    os.environ["PYTHONDONTWRITEBYTECODE"] = "1"  # they would write it beside the sources
 
 
 def pytest_report_header():

@@ -8,6 +8,7 @@ exit code, output and error output (u32 length each). A frame with the node's se
 import asyncio
 import json
 import os
+import socket
 import struct
 
 VERSION = 1
@@ -46,6 +47,30 @@ def decode(body):
     return code, out.decode(errors="replace"), body[11 + n : 11 + n + m].decode(errors="replace")
 
 
+def secret_frame(data_directory):
+    with open(os.path.join(data_directory, SECRET_FILE), "rb") as file:
+        secret = file.read()
+    return struct.pack(">IBB", 2 + len(secret), VERSION, SECRET) + secret
+
+
+def call_once(data_directory, verb, timeout):
+    """Like Control.call(), but it blocks, and uses a connection of its own."""
+    try:
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.settimeout(timeout)
+            directory = os.open(data_directory, os.O_PATH)
+            try:  # the full path may be too long for an address
+                connection.connect(f"/proc/self/fd/{directory}/{SOCKET}")
+            finally:
+                os.close(directory)
+            connection.sendall(secret_frame(data_directory) + encode(verb))
+            with connection.makefile("rb") as replies:
+                (length,) = struct.unpack(">I", replies.read(4))
+                return decode(replies.read(length))
+    except (OSError, struct.error) as error:
+        raise NoReply(str(error), True) from None
+
+
 class Control:
     """A connection to one node, opened on first use. Handles one request at a time."""
 
@@ -68,9 +93,7 @@ class Control:
     async def exchange(self, verb, *arguments):
         if self.writer is None:
             self.reader, self.writer = await asyncio.open_unix_connection(self.path)
-            with open(os.path.join(os.path.dirname(self.path), SECRET_FILE), "rb") as file:
-                secret = file.read()
-            self.writer.write(struct.pack(">IBB", 2 + len(secret), VERSION, SECRET) + secret)
+            self.writer.write(secret_frame(os.path.dirname(self.path)))
         self.writer.write(encode(verb, *arguments))
         await self.writer.drain()
         (length,) = struct.unpack(">I", await self.reader.readexactly(4))

@@ -278,6 +278,10 @@ class Fabric:
     def hosts(self):
         return range(1, self.n_hosts + 1)
 
+    def ip(self, host, *commands):
+        """Run several commands of `ip` on a host, in one process."""
+        run("ip", "-n", self.namespace(host), "-batch", "-", stdin="\n".join(commands) + "\n")
+
     def add_namespace(self, host):
         run("ip", "netns", "add", self.namespace(host))
         self.on(
@@ -285,37 +289,19 @@ class Fabric:
         )
         if 6 in self.kinds:
             self.write_hosts_file(host)
-        self.on(host, "ip", "link", "set", "lo", "up")
 
     def set_up_device(self, host, device="eth0"):
-        """Configure a host's addresses and permanent neighbor entries."""
-        self.on(host, "ip", "link", "set", device, "address", self.mac(host), "up")
+        """Bring a host's devices up, with its addresses and permanent neighbor entries."""
+        commands = ["link set lo up", f"link set {device} address {self.mac(host)} up"]
         for address, length in self.addresses(host):
-            self.on(
-                host,
-                "ip",
-                "address",
-                "replace",
-                f"{address}/{length}",
-                "dev",
-                device,
-                *(["nodad"] if ":" in address else []),
-            )
+            options = " nodad" if ":" in address else ""
+            commands.append(f"address replace {address}/{length} dev {device}{options}")
         for other in range(self.n_hosts + 1):
             for address, _ in self.addresses(other) if other != host else []:
-                self.on(
-                    host,
-                    "ip",
-                    "neigh",
-                    "replace",
-                    address,
-                    "lladdr",
-                    self.mac(other),
-                    "nud",
-                    "permanent",
-                    "dev",
-                    device,
+                commands.append(
+                    f"neigh replace {address} lladdr {self.mac(other)} nud permanent dev {device}"
                 )
+        self.ip(host, *commands)
 
     def close(self):
         """Tear down the network. Idempotent."""
@@ -422,24 +408,14 @@ class Bridge(Fabric):
     def __init__(self, n_hosts, kinds=(4,)):
         super().__init__(n_hosts, kinds)
         self.add_namespace(0)
-        self.on(0, "ip", "link", "add", "br0", "type", "bridge")
+        self.ip(0, "link add br0 type bridge")
         for host in self.hosts():
             self.add_namespace(host)
-            self.on(
-                host,
-                "ip",
-                "link",
-                "add",
-                "eth0",
-                "type",
-                "veth",
-                "peer",
-                "name",
-                f"p{host}",
-                "netns",
-                self.namespace(0),
+            self.ip(
+                0,
+                f"link add p{host} type veth peer name eth0 netns {self.namespace(host)}",
+                f"link set p{host} master br0 up",
             )
-            self.on(0, "ip", "link", "set", f"p{host}", "master", "br0", "up")
             self.set_up_device(host)
         self.set_up_device(0, "br0")
         self.on(

@@ -29,10 +29,12 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from unittest import SkipTest
 
 import certificates
+import control
 import fabric
 import sanitizers
 
@@ -43,10 +45,12 @@ COOKIE = "lab-cookie-7f3a9c1e5b"  # a short one would raise an alarm
 HTTP_PORT = int(os.environ.get("LAB_HTTP_PORT", 8080))
 POLL_S = 0.01
 POLL_MAX_S = 0.2
-STARTUP_POLL_S = 0.15  # a startup takes seconds, and polling would cost more than the nodes
+STARTUP_POLL_S = 0.05  # a startup takes up to seconds
 POLL_BACKOFF = 0.05  # the polling interval, as a share of the time waited so far
 WAIT_TIMEOUT_S = 90  # default timeout, generous enough for a heavily loaded machine
-POLL_REST_FACTOR = 4  # the pause after a poll, as a multiple of the CPU time of its processes
+POLL_REST_FACTOR = 4  # the pause after a poll, as a multiple of its CPU time
+POLL_NODE_CPU_S = 0.005  # what a poll is assumed to cost each node that it asks for its status
+STATUS_TIMEOUT_S = 5
 LONG_S = 20  # longer waits are logged
 NOT_SERVED = re.compile(r"\{error,\s*\{(fenced|no_leader|refused|unknown),")
 # The statuses of sysexits.h, with which a node exits deliberately, and a kill by another program.
@@ -55,6 +59,7 @@ EXIT_LOG_LINES = 20
 
 open_labs = []
 discarded_exits = []
+status_requests = threading.local()  # `count`: how many this thread has sent to control sockets
 queried_nodes = contextvars.ContextVar(
     "the nodes that the condition of the innermost wait has queried"
 )
@@ -109,23 +114,25 @@ def boottime():
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def children_cpu_s():
+def polling_cpu_s():
+    """Return the CPU time of this thread, of the finished children, and of its status requests."""
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return usage.ru_utime + usage.ru_stime
+    nodes_s = getattr(status_requests, "count", 0) * POLL_NODE_CPU_S
+    return time.thread_time() + usage.ru_utime + usage.ru_stime + nodes_s
 
 
 def wait_until(condition, timeout, what="the condition", poll_s=POLL_S):
     """Poll a condition and return its first true value. On timeout, fail with `what`.
 
-    An unresponsive node counts as the condition being false. Most conditions start a process, and
-    would take a processor from the nodes, so the interval grows with their cost and with the time
-    waited. `poll_s` is the shortest pause between two polls.
+    An unresponsive node counts as the condition being false. Polling would take a processor from
+    the nodes, so the interval grows with the condition's cost and with the time waited. `poll_s` is
+    the shortest pause between two polls.
     """
     since = time.monotonic()
     end = since + timeout
     while True:
         last = ""
-        polled, cpu_before_s = time.monotonic(), children_cpu_s()
+        polled, cpu_before_s = time.monotonic(), polling_cpu_s()
         exited, queried = (
             unexpected_exits(),
             set(),
@@ -147,7 +154,7 @@ def wait_until(condition, timeout, what="the condition", poll_s=POLL_S):
         if time.monotonic() > end:
             raise AssertionError(f"timed out after {timeout} s waiting until: {what}{last}")
         interval = min((polled - since) * POLL_BACKOFF, POLL_MAX_S)
-        rest_s = min((children_cpu_s() - cpu_before_s) * POLL_REST_FACTOR, POLL_MAX_S)
+        rest_s = min((polling_cpu_s() - cpu_before_s) * POLL_REST_FACTOR, POLL_MAX_S)
         time.sleep(max(poll_s, rest_s, polled + interval - time.monotonic()))
 
 
@@ -489,10 +496,18 @@ class Node:
     def status(self, timeout=15):
         """erlmcp-admin cluster status --json; {} when the node gives none."""
         try:
-            done = self.run("erlmcp-admin", "cluster", "status", "--json", timeout=timeout)
-            return json.loads(done.stdout)
-        except (json.JSONDecodeError, subprocess.TimeoutExpired):
+            return json.loads(self.read_status(timeout))
+        except (json.JSONDecodeError, subprocess.TimeoutExpired, control.NoReply):
             return {}
+
+    def read_status(self, timeout):
+        """Use the control socket if it is in the lab's directory, because that starts no program."""
+        data = self.environment().get("ERLMCP_DATA_DIR", "")
+        if os.path.dirname(data) != self.lab.directory:
+            return self.run("erlmcp-admin", "cluster", "status", "--json", timeout=timeout).stdout
+        self.note_query()
+        status_requests.count = getattr(status_requests, "count", 0) + 1
+        return control.call_once(data, "cluster-status", min(timeout, STATUS_TIMEOUT_S))[1]
 
     def state(self):
         """serving, degraded, fenced, ...; "" when the node does not answer."""
