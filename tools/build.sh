@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Configures and builds one of the build directories that the Makefile lists: tools/build.sh KIND [--programs]
+# Configures and builds one of the build directories that the Makefile lists: tools/build.sh KIND [OPTION]
 #
 # With --programs, it builds only what a cluster in the lab needs, and no C tests.
+# With --long-tests, a release build includes the long unit tests.
 # With WERROR=1, as in CI, a new build directory treats compiler warnings as errors.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -55,6 +56,7 @@ lint) # the linters need only the list of tests, and options that clang-tidy und
 	;;
 esac
 [ "${2:-}" != --programs ] || targets=("${programs[@]}" lab-programs)
+[ "$kind ${2:-}" != "release --long-tests" ] || targets+=(long-unit-programs)
 [ -z "${CROSS_ROOT:-}" ] || options+=(--cross-file "$CROSS_ROOT/meson.ini")
 
 CC=$(CC=${CC:-} tools/compiler.sh) || exit 69

@@ -1,7 +1,7 @@
 """Summarize test results: tally.py DIRECTORY...
 
-Lists the slowest programs and every retry, skip and failure, and counts the cases that belong to
-another tier. The last line is
+Lists the CPU time of each part, the slowest and the costliest programs, and every retry, skip and
+failure, and counts the cases that belong to another tier. The last line is
 `N passed, N failed`, followed by `, N skipped` if anything was skipped.
 
 A program that prints TAP counts once per case, any other program once. A program that crashed or
@@ -24,6 +24,7 @@ SKIPPED = re.compile(r"^ok\b(?: \d+)?(?: -)? ?(.*?) ?# SKIP ?(.*)$", re.MULTILIN
 RETRIED = re.compile(r"^# RETRY (.*)$", re.MULTILINE)
 EXCLUDED = re.compile(r"^# EXCLUDED (\d+) (.*)$", re.MULTILINE)  # from test/lab/selection_plugin.py
 HINT = re.compile(r"# (LOGS|REPEAT) (.*)")  # from test/lab/report_plugin.py
+CPU_TIME = re.compile(r"# CPU (\d+\.\d) (\d+\.\d)\n?\Z")  # from tools/timed.sh
 NOT_INSTALLED = re.compile(r"not installed|not built|tools/deps/|make deps")
 NO_CASES = re.compile(r"^1\.\.0$", re.MULTILINE)
 CASE = re.compile(r"^(not )?ok\b(?!.*# SKIP)(?: \d+)?(?: - )?(.*)$")
@@ -75,9 +76,32 @@ def skips(test):
     return cases or ([("the program", output_summary(test))] if test["result"] == "SKIP" else [])
 
 
+def read_test(line):
+    """Parse a line of Meson's log, and move the CPU time from the output to the field "cpu"."""
+    test = {"cpu": 0.0, **json.loads(line)}
+    for stream in ("stdout", "stderr"):  # Meson merges them for some tests
+        test[stream] = test.get(stream) or ""
+        if found := CPU_TIME.search(test[stream]):
+            test["cpu"] = float(found[1]) + float(found[2])
+            test[stream] = test[stream][: found.start()]
+    test["stdout"] = PYTEST_DETAILS.split(test["stdout"])[0]
+    return test
+
+
 def read_log(path):
-    tests = map(json.loads, path.read_text().splitlines())
-    return [{**test, "stdout": PYTEST_DETAILS.split(test.get("stdout") or "")[0]} for test in tests]
+    return list(map(read_test, path.read_text().splitlines()))
+
+
+def print_times(times):
+    """Print the summary of a list of (seconds, CPU seconds, part, program)."""
+    parts = collections.Counter()
+    for _, cpu, part, _ in times:
+        parts[part] += cpu
+    for part, cpu in parts.items():
+        print(f"part: {cpu:5.0f} s of CPU time  {part}")
+    for label, column in (("slowest", 0), ("costliest", 1)):
+        for seconds, cpu, _, name in sorted(times, key=lambda row: -row[column])[:SLOWEST]:
+            print(f"{label}: {seconds:5.0f} s, {cpu:4.0f} s of CPU time  {name}")
 
 
 def program_name(test):
@@ -112,10 +136,11 @@ def report(directories):
             for test in read_log(log)
         ]
         for log, test in tests:
-            program = f"{log.stem.removeprefix('testlog-')}, {program_name(test)}"
+            part = log.stem.removeprefix("testlog-")
+            program = f"{part}, {program_name(test)}"
             good, bad = parse_cases(test)
             passed += good
-            times.append((test["duration"], program))
+            times.append((test["duration"], test["cpu"], part, program))
             retried += [f"{program}: {text}" for text in RETRIED.findall(test["stdout"])]
             for count, reason in EXCLUDED.findall(test["stdout"]):
                 excluded[reason] += int(count)
@@ -132,8 +157,7 @@ def report(directories):
     allowed = [skip for skip in skipped if is_allowed(skip)]
     failures += [f"skip not allowed: {skip}" for skip in skipped if skip not in allowed]
     skipped = allowed
-    for seconds, name in sorted(times, reverse=True)[:SLOWEST]:
-        print(f"slowest: {seconds:5.0f} s  {name}")
+    print_times(times)
     if excluded:
         print(
             "cases of other tiers: "

@@ -1,8 +1,10 @@
 raft_cluster_src = files('../../../support/raft_cluster.c')
 foreach name : ['change', 'commit_index', 'consensus', 'dispute', 'commit_checkpoint', 'old_log', 'snapshots', 'promise', 'validate', 'wire']
-  test(name, executable('test_' + name, 'test_' + name + '.c', raft_cluster_src, dependencies: [disk_dep, consensus_dep, cmocka_dep],
-    include_directories: [src_inc, test_inc]),
-    suite: ['unit', 'consensus'] + (name in ['promise', 'validate'] ? long_suites : []), protocol: 'tap',
+  exe = executable('test_' + name, 'test_' + name + '.c', raft_cluster_src, dependencies: [disk_dep, consensus_dep, cmocka_dep],
+    include_directories: [src_inc, test_inc])
+  is_long = name in ['promise', 'validate']
+  long_unit_programs += is_long ? [exe] : []
+  test(name, exe, suite: ['unit', 'consensus'] + (is_long ? long_unit_suites : []), protocol: 'tap',
     timeout: 120, env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
 foreach name : ['aio_reaper', 'segment', 'storage', 'storage_chunks']
