@@ -51,7 +51,7 @@ static bool parse_arguments(const struct cli *c, struct question *q)
 		q->name = c->args[0];
 		return c->n_args <= 1 && q->groups == NULL && q->scopes == NULL;
 	}
-	if (c->n_args == 0 || c->n_args > 2)
+	if (c->n_args == 0)
 		return false;
 	q->user = c->args[0];
 	q->name = c->args[1];
@@ -330,7 +330,7 @@ const struct cli_command can_i_commands[] = {
                 "login. Exits with 0 for yes and 1 for no. Without NAME, lists the tools that USER "
                 "may use.",
      .example = "bob github_delete_branch --groups dev",
-     .max_args = 5,
+     .max_args = 2,
      .flags = can_i_flags,
      .run = can_i_command},
     {0},

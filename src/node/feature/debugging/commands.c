@@ -331,7 +331,7 @@ const struct cli_command debugging_commands[] = {
                 "restarts. At debug, each change of a call's state is logged. Exits with 1 if only "
                 "some of the nodes respond.",
      .example = "debug --all",
-     .max_args = 2,
+     .max_args = 1,
      .flags = log_level_flags,
      .run = run_log_level},
     {.name = "lift-quarantine",
