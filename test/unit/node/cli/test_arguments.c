@@ -257,7 +257,7 @@ TEST(command_must_exist)
 {
 	assert_ends("--port 1", CLI_USAGE, "no command given");
 	assert_ends("--port", CLI_USAGE, "no command given");
-	assert_ends("aply", CLI_USAGE, "did you mean \"apply\"?");
+	assert_ends("applz", CLI_USAGE, "did you mean \"apply\"?");
 }
 
 TEST(excess_settings_are_refused_instead_of_dropped)
