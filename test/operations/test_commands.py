@@ -145,7 +145,7 @@ def test_frozen_members():
 @pytest.mark.timing
 @pytest.mark.parametrize("tls", [False, True])
 def test_reports_end_within_three_seconds(tmp_path, tls):
-    """neither frozen members, dropped packets nor a frozen local node delay a report for long"""
+    """neither frozen members, dropped packets nor a frozen or dead local node delay a report for long"""
     slow = []
 
     def check(node, *commands):
@@ -165,8 +165,9 @@ def test_reports_end_within_three_seconds(tmp_path, tls):
         commands = *SURVEYS, "can-i erin notes_read", "may-stop", f"explain {frozen.name}"
         check(node, *commands, *LOCAL_REPORTS, f"bug-report {tmp_path}/first.tar")
         check(frozen, *commands, "explain", f"bug-report {tmp_path}/second.tar")
+        isolated.kill9()
+        check(isolated, *SURVEYS)
         frozen.cont()
-        isolated.cont()
     assert not slow
 
 

@@ -86,6 +86,13 @@ size_t survey_ask(struct survey *survey, const struct remote_call *call)
 	return n_replies;
 }
 
+void survey_probe(struct survey *survey)
+{
+	(void)survey_ask(survey, &(struct remote_call){.module = "erlang",
+	                                               .function = "node",
+	                                               .timeout_ms = PROBE_TIMEOUT_MS});
+}
+
 const struct term *survey_json_argument(struct arena *arena, const json_t *value)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
@@ -157,9 +164,7 @@ static struct survey probe_members(struct cli *c)
 	struct survey probe = survey_of_node(c, c->config.values.node_name);
 
 	add_configured(&probe);
-	(void)survey_ask(&probe, &(struct remote_call){.module = "erlang",
-	                                               .function = "node",
-	                                               .timeout_ms = PROBE_TIMEOUT_MS});
+	survey_probe(&probe);
 	return probe;
 }
 

@@ -102,8 +102,10 @@ void audit_scope_init(struct audit_scope *scope, struct cli *c, const json_t *fi
 	                              .filters = json_pack("[o]", json_deep_copy(filter))};
 	status = scope->survey.status;
 	/* The status is available even while the HTTP thread is blocked. */
-	if (tool != NULL || status == NULL)
+	if (tool != NULL || status == NULL) {
+		survey_probe(&scope->survey);
 		names = ask_any_member(&scope->survey, "erlmcp_calls", "names");
+	}
 	scope->upstreams =
 	    json_incref(json_object_get(names != NULL ? names : status, "upstreams"));
 	scope->entries = json_incref(json_object_get(names, "entries"));
