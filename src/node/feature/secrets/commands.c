@@ -41,8 +41,7 @@ static int send_request(struct cli *c, const char *const *args, size_t n_args, j
 		return code;
 	response = result.exit_code == CLI_OK ? json_parse(buf_view(&result.out)) : NULL;
 	if (response == NULL)
-		return fail(c, args[0],
-		            "the node serves no MCP, or runs an earlier release; use another one");
+		return fail(c, args[0], "the node serves no MCP; use another one");
 	if (json_opt_str(response, "error") != NULL)
 		return fail(c, args[0], json_opt_str(response, "error"));
 	*ret = json_incref(response);
