@@ -249,10 +249,10 @@ static void announce_claim(const struct home_search *search)
 		(void)send_message(finder, finder->serving.processes[i], &message);
 	accept_claim(finder, search->provider, search->principal, original);
 	if (search->choice.has_copies)
-		frontend_log(frontend_of(finder), LOG_NOTICE,
-		             "MCP server %.64s: %s has files on several nodes; using those on %s. "
-		             "`erlmcp-admin home list` on each node shows the others",
-		             upstream_name(search->provider), search->principal, original->node);
+		gateway_log_upstream(gateway_of(frontend_of(finder)), LOG_NOTICE, search->provider,
+		                     "%s has files on several nodes; using those on %s. "
+		                     "`erlmcp-admin home list` on each node shows the others",
+		                     search->principal, original->node);
 }
 
 /* --- Rounds ---------------------------------------------------------------------------------- */
