@@ -16,7 +16,7 @@ node_src = files(
 )
 node_src += files('backup_check.c')
 node_src += files('confinement_check.c', 'diagnostics.c', 'exposure_check.c', 'revision_check.c',
-  'start_check.c')
+  'next_start.c', 'start_check.c')
 node_deps = [base_dep, os_dep, net_dep, http_io_dep, control_dep, eval_dep,
   erlang_net_dep, store_dep, cluster_dep, consensus_dep, replica_dep, metrics_dep, config_dep,
   provider_dep, upstream_dep, frontend_dep, gateway_dep, feature_dep, dashboard_dep, api_dep]

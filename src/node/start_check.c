@@ -5,30 +5,17 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "config/config.h"
-#include "config/options.h"
-#include "lib/base/json_text.h"
 #include "lib/base/text.h"
-#include "lib/control/server.h"
 #include "lib/net/listener.h"
 #include "lib/net/socket.h"
-#include "node/cli/cli.h"
-#include "node/cli/start_settings.h"
-#include "node/feature/problems.h"
 #include "node/identity_file.h"
-#include "node/revision_check.h"
-#include "replication/cluster/start_rules.h"
 #include "replication/store/store.h"
 
 #define REJOIN_FIX                                                                             \
 	"Restore it, or move all of the data directory except homes aside to rejoin as a new " \
 	"member"
-
-enum { STATUS_TIMEOUT_MS = 5000 };
-
-/* --- The rules ------------------------------------------------------------------------------- */
 
 bool start_check_has_log(const char *raft_dir)
 {
@@ -140,93 +127,4 @@ bool start_check_tolerates_port(const struct node_config *config, bool http_requ
 	else
 		error_set_fix(error, "Correct http_interface or http_port");
 	return st == ST_EXISTS && !http_required;
-}
-
-/* --- Predicting a start ---------------------------------------------------------------------- */
-
-struct prediction {
-	json_t *list;
-	const struct cli *cli;
-	enum next_start next;
-	const json_t *status; /* of the running node; NULL while it loads its state */
-};
-
-static void add_error(const struct prediction *p, const char *setting, const struct error *error)
-{
-	config_problems_add_error(&(struct config_problems){.list = p->list, .setting = setting},
-	                          PROBLEM_ERROR, error);
-}
-
-/* An option that only the node was given may replace a default. */
-static bool knows_setting(const struct prediction *p, const char *name)
-{
-	return p->next == NEXT_START_HERE || config_is_set(&p->cli->config, name);
-}
-
-static void predict_data(const struct prediction *p)
-{
-	const struct node_config *config = &p->cli->config.values;
-	const struct config_problems name = {.list = p->list,
-	                                     .setting = "node_name",
-	                                     .suggestion = "see doc/operations/membership.md"};
-	const char *owner = json_opt_str(p->status, "node");
-	AUTO_BUF reason = buf_with_limit(CONFIG_MESSAGE_MAX);
-	AUTO_ERROR error = {0};
-	struct identity id;
-
-	if (start_check_identity(config->data_dir, &id, &error) != ST_OK) {
-		add_error(p, "data_dir", &error);
-		return;
-	}
-	if (id.state == IDENTITY_EMPTY)
-		return;
-	if (owner != NULL && knows_setting(p, "node_name") &&
-	    !start_allows_name(owner, config->node_name, &reason))
-		config_problems_add(&name, PROBLEM_ERROR, 0, buf_text(&reason));
-	if (start_check_state_version(config, revision_check_state_version(config), &error) !=
-	    ST_OK)
-		add_error(p, "state_version_max", &error);
-}
-
-/* The running node occupies its own port, so only the address is tested unless the port changes. */
-static void predict_http_port(const struct prediction *p)
-{
-	const struct config *config = &p->cli->config;
-	const bool is_other_port =
-	    knows_setting(p, "http_port") && (json_get_bool(p->status, "http_port_busy") ||
-	                                      start_settings_is_changed(p->cli, "http_port"));
-	const uint16_t port = is_other_port ? (uint16_t)config->values.http_port : 0;
-	AUTO_ERROR error = {0};
-	int fd;
-	const enum status st = net_socket_listen(config->values.http_interface, port, &fd);
-
-	if (st == ST_OK) {
-		(void)close(fd);
-		return;
-	}
-	if (st == ST_REFUSED && p->next == NEXT_START_ELSEWHERE)
-		return;
-	if (!start_check_tolerates_port(&config->values, config_requires_http(config), st, &error))
-		add_error(p, st == ST_INVALID ? "http_interface" : "http_port", &error);
-}
-
-void start_check_running_node(json_t *list, const struct cli *c, enum next_start next)
-{
-	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
-	                                        0, STATUS_TIMEOUT_MS};
-	struct prediction p = {.list = list, .cli = c, .next = next};
-	AUTO_CONTROL_RESULT reply = {0};
-	json_auto_t *status = NULL;
-	AUTO_ERROR error = {0};
-
-	if (control_call(&request, &reply) != ST_OK)
-		return;
-	status = json_parse(buf_view(&reply.out));
-	p.status = status;
-	predict_data(&p);
-	if (c->config.values.http_port != 0)
-		predict_http_port(&p);
-	if (next == NEXT_START_HERE &&
-	    start_check_fd_limit(listener_raise_fd_limit(), &error) != ST_OK)
-		add_error(&p, NULL, &error);
 }

@@ -1,6 +1,6 @@
 /* The reasons why a node refuses to start, other than its settings and their files, which
  * config_check.h covers. The start calls each of these functions when it has learned the fact in
- * question. start_check_running_node() learns the same facts in advance.
+ * question. next_start.h learns the same facts in advance.
  *
  * Only the start itself finds a damaged log, a removal from the cluster, a lack of memory or
  * threads, or a range of distribution ports that it cannot use. */
@@ -10,9 +10,7 @@
 #include <stdint.h>
 
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 
-struct cli;
 struct identity;
 struct node_config;
 
@@ -35,16 +33,5 @@ CHECKED enum status start_check_fd_limit(unsigned limit, struct error *error);
  * without that port; http_required is the result of config_requires_http(). */
 bool start_check_tolerates_port(const struct node_config *config, bool http_required,
                                 enum status st, struct error *error);
-
-/* Who is going to start the node. */
-enum next_start {
-	/* Possibly a service manager, with other privileges and limits, or with more options. */
-	NEXT_START_ELSEWHERE,
-	NEXT_START_HERE, /* this process, with exactly its settings */
-};
-
-/* Add to the result of config_check() what would keep the local node from starting again with the
- * settings of c. The node needs no quorum for that. Adds nothing unless it responds. Blocks. */
-void start_check_running_node(json_t *list, const struct cli *c, enum next_start next);
 
 #endif

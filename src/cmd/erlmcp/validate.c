@@ -12,8 +12,8 @@
 #include "node/cli/fork_task.h"
 #include "node/cli/start_settings.h"
 #include "node/config_check.h"
+#include "node/next_start.h"
 #include "node/revision_check.h"
-#include "node/start_check.h"
 
 enum { CHECK_TIMEOUT_MS = 10000 };
 
@@ -128,7 +128,7 @@ static void write_restart_errors(void *arg, int fd)
 	json_t *problem;
 	size_t i;
 
-	start_check_running_node(problems, c, NEXT_START_HERE);
+	next_start_predict(problems, c, NEXT_START_HERE);
 	json_array_foreach (problems, i, problem) {
 		if (prevents_restart(problem))
 			(void)json_array_append(errors, problem);
@@ -209,7 +209,7 @@ int run_validate(struct cli *c)
 	if (cli_flag_is_set(c, "--elsewhere"))
 		drop_problems_of_host(problems);
 	else if (problems != NULL)
-		start_check_running_node(problems, c, NEXT_START_ELSEWHERE);
+		next_start_predict(problems, c, NEXT_START_ELSEWHERE);
 	code = count_errors(problems) == 0 ? CLI_OK : CLI_CONFIG;
 	if (cli_flag_is_set(c, "--json")) {
 		json_write_line(&b, json_pack("{s:i, s:b, s:O?}", "version", 1, "valid",

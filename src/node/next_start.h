@@ -1,0 +1,20 @@
+/* Predicts whether a running node could start again, with the rules of start_check.h. */
+#ifndef NODE_NEXT_START_H
+#define NODE_NEXT_START_H
+
+#include "lib/base/json.h"
+
+struct cli;
+
+/* Who is going to start the node. */
+enum next_start {
+	/* Possibly a service manager, with other privileges and limits, or with more options. */
+	NEXT_START_ELSEWHERE,
+	NEXT_START_HERE, /* this process, with exactly its settings */
+};
+
+/* Add to the result of config_check() what would keep the local node from starting again with the
+ * settings of c. The node needs no quorum for that. Adds nothing unless it responds. Blocks. */
+void next_start_predict(json_t *list, const struct cli *c, enum next_start next);
+
+#endif
