@@ -24,7 +24,7 @@ admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/
   'admin/doctor/net.c', 'admin/drain.c',
   'admin/explain.c', 'admin/may_stop.c', 'admin/members.c', 'admin/metrics.c',
   'admin/backup.c', 'admin/offline.c', 'admin/recover.c', 'admin/resolve.c', 'admin/restore.c',
-  'admin/probe.c', 'admin/sync.c',
+  'admin/sync.c',
   'admin/timeline/clock.c', 'admin/timeline/downtime.c', 'admin/timeline/incident.c',
   'admin/timeline/order.c', 'admin/timeline/print.c',
   'admin/timeline/timeline.c', 'admin/upstreams.c', 'admin/logs.c')

@@ -1,5 +1,6 @@
 #include "node/next_start.h"
 
+#include <stdio.h>
 #include <unistd.h>
 
 #include "config/options.h"
@@ -8,6 +9,7 @@
 #include "lib/net/listener.h"
 #include "lib/net/socket.h"
 #include "node/cli/cli.h"
+#include "node/cli/remote.h"
 #include "node/cli/start_settings.h"
 #include "node/feature/problems.h"
 #include "node/identity_file.h"
@@ -81,6 +83,21 @@ static void predict_http_port(const struct prediction *p)
 		return;
 	if (!start_check_tolerates_port(&config->values, config_requires_http(config), st, &error))
 		add_error(p, st == ST_INVALID ? "http_interface" : "http_port", &error);
+}
+
+bool next_start_report_frozen(json_t *list, const struct node_config *config, bool online)
+{
+	const struct control_request ping = {config->data_dir, "ping", NULL, 0, REMOTE_SILENCE_MS};
+	AUTO_CONTROL_RESULT reply = {0};
+	char text[CONFIG_MESSAGE_MAX];
+
+	if (control_call(&ping, &reply) != ST_TIMEOUT)
+		return false;
+	(void)snprintf(text, sizeof text, "cannot check the running node: %s did not respond",
+	               config->node_name);
+	config_problems_add(&(struct config_problems){.list = list, .suggestion = "try again"},
+	                    online ? PROBLEM_ERROR : PROBLEM_WARNING, 0, text);
+	return true;
 }
 
 void next_start_predict(json_t *list, const struct cli *c, enum next_start next)

@@ -5,6 +5,7 @@
 #include "lib/base/json.h"
 
 struct cli;
+struct node_config;
 
 /* Who is going to start the node. */
 enum next_start {
@@ -16,5 +17,9 @@ enum next_start {
 /* Add to the result of config_check() what would keep the local node from starting again with the
  * settings of c. The node needs no quorum for that. Adds nothing unless it responds. Blocks. */
 void next_start_predict(json_t *list, const struct cli *c, enum next_start next);
+
+/* Return whether the node is frozen, after adding that to list: as an error if online, otherwise as
+ * a warning. Each check that asks it would otherwise wait for its own timeout. */
+bool next_start_report_frozen(json_t *list, const struct node_config *config, bool online);
 
 #endif

@@ -106,7 +106,31 @@ SURVEYS = {
     "timeline": 1,
     "doctor": 2,
 }
-LOCAL_REPORTS = "status", "explain", "home list", "key list", "user list", "history", "metrics"
+# Each of these names the local node if that is frozen, and exits with this code.
+LOCAL_REPORTS = {
+    "erlmcp-admin status": 2,
+    "erlmcp-admin cluster status": 2,
+    "erlmcp-admin cluster sync": 2,
+    "erlmcp-admin explain": 2,
+    "erlmcp-admin metrics": 2,
+    "erlmcp-admin log-level": 2,
+    "erlmcp-admin may-stop": 2,
+    "erlmcp-admin can-i erin notes_read": 2,
+    "erlmcp-admin home list": 2,
+    "erlmcp-admin key list": 2,
+    "erlmcp-admin user list": 2,
+    "erlmcp-admin user show erin": 2,
+    "erlmcp-admin secret list": 2,
+    "erlmcp-admin history": 2,
+    "erlmcp-admin show": 2,
+    "erlmcp-admin diff": 2,
+    "erlmcp-admin pin notes --diff": 2,
+    "erlmcp status": 2,
+    "erlmcp ping": 1,
+    "erlmcp pid": 2,
+    "erlmcp validate": 0,
+    "erlmcp validate --online": 78,
+}
 
 
 def freeze(lab, *nodes):
@@ -129,7 +153,7 @@ def test_frozen_members():
             def attempt():
                 done = node.admin(*command.split(), code=None)
                 print(command, done.returncode, done.output)
-                pattern = r"(\S+@[\d.]+)(?: did not respond|:? (?:is )?not responding|: EPMD on)"
+                pattern = r"(\S+@[\d.]+)(?: did not respond|:? not responding|: EPMD on)"
                 named = set(re.findall(pattern, " ".join(done.output.split())))
                 return done.returncode == code and named == {one.name for one in frozen}
 
@@ -137,7 +161,7 @@ def test_frozen_members():
 
         commands = {**SURVEYS, "can-i erin notes_read": 2}
         list(pool.map(check, commands, commands.values()))
-        expect(node, f"explain {frozen[0].name}", f"{frozen[0].name} is not responding", code=2)
+        expect(node, f"explain {frozen[0].name}", f"{frozen[0].name} did not respond", code=2)
         for one in frozen:
             one.cont()
 
@@ -148,23 +172,32 @@ def test_reports_end_within_three_seconds(tmp_path, tls):
     """neither frozen members, dropped packets nor a frozen or dead local node delay a report for long"""
     slow = []
 
+    def run(node, command):
+        start = time.monotonic()
+        done = node.run(*command.split())
+        seconds = time.monotonic() - start
+        print(f"{seconds:.2f} s: {command}: {done.returncode}")
+        if seconds >= 3:
+            slow.append((node.name, command, seconds))
+        return done
+
     def check(node, *commands):
         for command in commands:
-            start = time.monotonic()
-            done = node.admin(*command.split(), code=None)
-            seconds = time.monotonic() - start
-            print(f"{seconds:.2f} s: {command}: {done.returncode}")
-            if seconds >= 3:
-                slow.append((node.name, command, seconds))
+            run(node, f"erlmcp-admin {command}")
 
-    with Lab(5, tls=tls) as lab:
+    with Lab(5, tls=tls) as lab, concurrent.futures.ThreadPoolExecutor(4) as pool:
         lab.start()
         frozen, isolated = lab.nodes[3:]
         lab.isolate(isolated)
         node = freeze(lab, frozen, isolated)
-        commands = *SURVEYS, "can-i erin notes_read", "may-stop", f"explain {frozen.name}"
-        check(node, *commands, *LOCAL_REPORTS, f"bug-report {tmp_path}/first.tar")
-        check(frozen, *commands, "explain", f"bug-report {tmp_path}/second.tar")
+        commands = *SURVEYS, f"explain {frozen.name}"
+        check(node, *commands, f"bug-report {tmp_path}/first.tar")
+        list(pool.map(lambda command: run(node, command), LOCAL_REPORTS))
+        check(frozen, *commands, f"bug-report {tmp_path}/second.tar")
+        reports = list(pool.map(lambda command: run(frozen, command), LOCAL_REPORTS))
+        for (command, code), done in zip(LOCAL_REPORTS.items(), reports, strict=True):
+            assert done.returncode == code, (command, done)
+            assert frozen.name in done.stdout + done.stderr, (command, done)
         isolated.kill9()
         check(isolated, *SURVEYS)
         frozen.cont()

@@ -312,10 +312,8 @@ static int fetch_local(struct cli *c, struct buf *ret)
 	const struct control_request request = {c->config.values.data_dir, "explain", NULL, 0,
 	                                        REQUEST_TIMEOUT_MS};
 	AUTO_CONTROL_RESULT response = {0};
-	int code = remote_check_local(c);
+	const int code = cli_request(c, &request, &response);
 
-	if (code == CLI_OK)
-		code = cli_request(c, &request, &response);
 	if (code != CLI_OK)
 		return code;
 	buf_bytes(ret, response.out.base, response.out.len);
@@ -337,10 +335,11 @@ static int fetch_remote(struct cli *c, const char *node, struct buf *ret)
 		buf_bytes(ret, survey.members[0].reply.base, survey.members[0].reply.len);
 		return CLI_OK;
 	}
+	survey_report_member(&survey, node, "details");
 	(void)fprintf(stderr,
-	              "%s: %s is not responding: it is down, is unreachable or uses a "
-	              "different cookie; run erlmcp-admin on its host for details\n",
-	              c->program, node);
+	              "%s: it is down, is unreachable or uses a different cookie; run "
+	              "erlmcp-admin on its host\n",
+	              c->program);
 	return CLI_DOWN;
 }
 

@@ -432,8 +432,7 @@ int may_stop_command(struct cli *c)
 	}
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	remote_node_name(c, name == NULL ? c->config.values.node_name : name, node, sizeof node);
-	if (code == CLI_OK && wait_s == 0)
-		code = remote_check_local(c);
+	c->only_reports = wait_s == 0;
 	if (code == CLI_OK)
 		code = may_stop_wait(c, node, wait_s);
 	config_close(&c->config);

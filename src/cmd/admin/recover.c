@@ -8,7 +8,6 @@
 #include "auth/authorization_server/login.h"
 #include "auth/identity/tables.h"
 #include "cmd/admin/offline.h"
-#include "cmd/admin/probe.h"
 #include "erlang/net/blocking_client.h"
 #include "node/cli/cli.h"
 #include "node/cli/remote.h"
@@ -60,7 +59,7 @@ static bool probe_members(struct cli *c, const struct recovery_info *r, struct p
 		if (r->log.members[i].id != r->identity.raft_id)
 			(void)survey_add(&survey, r->log.members[i].name);
 	}
-	probe_nodes(&survey);
+	survey_probe(&survey);
 	*ret = (struct probe_result){0};
 	for (size_t i = 0; i < r->log.n_members; i++) {
 		const struct offline_member *m = &r->log.members[i];

@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cmd/admin/probe.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
@@ -363,7 +362,7 @@ static int discard_cluster(struct resolve *r, const struct compared_cluster *dis
 		if (!is_member(kept, discarded->members[i]))
 			(void)survey_add(&survey, discarded->members[i]);
 	}
-	probe_nodes(&survey);
+	survey_probe(&survey);
 	SURVEY_EACH (member, &survey) {
 		if (!discard_member(r, discarded, member))
 			code = CLI_FAILED;

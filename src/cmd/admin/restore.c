@@ -11,7 +11,6 @@
 #include "auth/upstream_oauth/grant.h"
 #include "cmd/admin/backup.h"
 #include "cmd/admin/offline.h"
-#include "cmd/admin/probe.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "gateway/revision/edits.h"
@@ -169,7 +168,7 @@ static bool check_no_other_cluster(struct cli *c)
 		if (strcmp(v->expected[i], v->node_name) != 0)
 			(void)survey_add(&seeds, v->expected[i]);
 	}
-	probe_nodes(&seeds);
+	survey_probe(&seeds);
 	SURVEY_EACH (seed, &seeds)
 		found |= report_running_member(c, seed);
 	return !found;

@@ -405,12 +405,8 @@ static bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
 			print_details(&p, by_node, json_get_str(u, "name"));
 		healthy = healthy && !sum.unhealthy;
 	}
-	json_object_foreach (by_node, node, list) {
-		if (json_is_null(list))
-			buf_printf(b, "%s is not responding.\n", node);
-		else
-			responded++;
-	}
+	json_object_foreach (by_node, node, list)
+		responded += !json_is_null(list);
 	if (responded > 0 && json_array_size(upstreams) == 0)
 		buf_printf(b, "No upstreams are configured (see the mcp_servers_file setting).\n");
 	return healthy && responded > 0 && responded == json_object_size(by_node);
@@ -691,7 +687,7 @@ static const json_t *find_package(const json_t *by_node, const char *node, const
 static long long read_ticket(struct survey_member *member, const json_t *by_node, const char *name)
 {
 	const json_t *list = json_object_get(by_node, member->name);
-	const char *problem = "the node is not responding; repeat this command when it is back";
+	const char *problem = "the node did not respond; repeat this command when it is back";
 	long long ticket = 0;
 
 	if (json_is_array(list) && find_upstream(list, name) == NULL)
@@ -764,11 +760,11 @@ static int update_members(struct survey *survey, const json_t *by_node, const ch
 static const char *find_restart_problem(struct survey_member *member, const json_t *list)
 {
 	if (!json_is_array(list))
-		return "the node is not responding";
+		return "the node did not respond";
 	if (member->is_skipped)
 		return "no such upstream; `erlmcp-admin upstreams` lists them";
 	if (survey_is_missing(member) || buf_text(&member->reply) == NULL)
-		return "the node is not responding";
+		return "the node did not respond";
 	return buf_text(&member->reply);
 }
 
@@ -839,6 +835,10 @@ static int print_report(struct survey *survey, json_t *by_node, const char *name
 		(void)json_dumpf(by_node, stdout, JSON_INDENT(2) | JSON_ENSURE_ASCII);
 	else
 		(void)fwrite(b.base, 1, b.len, stdout);
+	json_object_foreach (by_node, node, list) {
+		if (json_is_null(list))
+			survey_report_member(survey, node, "upstreams");
+	}
 	return healthy ? CLI_OK : CLI_FAILED;
 }
 

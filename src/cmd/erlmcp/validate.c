@@ -195,20 +195,24 @@ int run_validate(struct cli *c)
 {
 	const bool loaded = cli_load_config(c, CLI_LOAD_OFFLINE) == CLI_OK || c->config.bad_options;
 	const bool online = cli_flag_is_set(c, "--online");
+	const bool is_elsewhere = cli_flag_is_set(c, "--elsewhere");
 	json_auto_t *problems = NULL;
 	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 	uint64_t revision = 0;
+	bool is_frozen = false;
 	int code;
 
 	(void)signal(SIGPIPE, SIG_IGN);
 	if (loaded && online)
 		start_settings_warn(c);
 	problems = loaded ? config_check(&c->config, online) : NULL;
+	if (problems != NULL && (online || !is_elsewhere))
+		is_frozen = next_start_report_frozen(problems, &c->config.values, online);
 	if (problems != NULL)
-		revision = revision_check_node(problems, &c->config.values, online);
-	if (cli_flag_is_set(c, "--elsewhere"))
+		revision = revision_check_node(problems, &c->config.values, online && !is_frozen);
+	if (is_elsewhere)
 		drop_problems_of_host(problems);
-	else if (problems != NULL)
+	else if (problems != NULL && !is_frozen)
 		next_start_predict(problems, c, NEXT_START_ELSEWHERE);
 	code = count_errors(problems) == 0 ? CLI_OK : CLI_CONFIG;
 	if (cli_flag_is_set(c, "--json")) {

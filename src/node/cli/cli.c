@@ -11,6 +11,7 @@
 #include "lib/os/lockfile.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/hints.h"
+#include "node/cli/remote.h"
 #include "node/cli/serve_instance.h"
 #include "node/cli/service.h"
 #include "node/cli/settings_file.h"
@@ -273,7 +274,8 @@ static void report_request_failure(const struct cli *c, enum status st, int time
 		              v->node_name, path, status_text(st));
 }
 
-int cli_request(struct cli *c, const struct control_request *request, struct control_result *ret)
+static int send_request(const struct cli *c, const struct control_request *request,
+                        struct control_result *ret)
 {
 	enum status st;
 
@@ -285,6 +287,22 @@ int cli_request(struct cli *c, const struct control_request *request, struct con
 	cli_print_diagnostics(c, DIAGNOSTIC_ERROR);
 	report_request_failure(c, st, request->timeout_ms);
 	return CLI_DOWN;
+}
+
+int cli_ping(const struct cli *c)
+{
+	const struct control_request request = {c->config.values.data_dir, "ping", NULL, 0,
+	                                        REMOTE_SILENCE_MS};
+	AUTO_CONTROL_RESULT response = {0};
+
+	return send_request(c, &request, &response);
+}
+
+int cli_request(struct cli *c, const struct control_request *request, struct control_result *ret)
+{
+	if (c->only_reports && cli_ping(c) != CLI_OK)
+		return CLI_DOWN;
+	return send_request(c, request, ret);
 }
 
 int cli_relay(struct cli *c, const char *command, const char *const *args, size_t n_args,
@@ -391,6 +409,7 @@ static int run_command(struct cli *c, const struct cli_command *cmd)
 	/* The nodes of `serve` and `stdio` are not in that directory. */
 	if (c->dir != NULL && cmd->group != CLI_GROUP_TRY)
 		hints_add_directory(c->dir, prints_advice(c));
+	c->only_reports = cmd->only_reports;
 	return cmd->run(c);
 }
 

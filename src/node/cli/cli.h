@@ -39,6 +39,7 @@ struct cli {
 	size_t n_args;
 	struct cli_given_flag *flags; /* in the order given; see cli_flag_value() */
 	size_t n_flags;
+	bool only_reports; /* from the table; a command may set it if that depends on its options */
 	struct config config;
 };
 
@@ -69,8 +70,15 @@ void cli_find_root(char *ret, size_t cap);
 void cli_print_diagnostics(const struct cli *c, enum config_severity min_severity);
 
 /* Send a request to the local node over its control socket. On CLI_OK, the caller must close the
- * buffers in *ret. On failure, prints the cause to stderr and returns CLI_DOWN. */
+ * buffers in *ret. On failure, prints the cause to stderr and returns CLI_DOWN.
+ *
+ * If c->only_reports, cli_ping() comes first. So a frozen node delays the command only briefly,
+ * while one that is busy with the request has the whole timeout. */
 int cli_request(struct cli *c, const struct control_request *request, struct control_result *ret);
+
+/* Ping the local node. Returns CLI_OK, or CLI_DOWN after printing why it did not answer within
+ * REMOTE_SILENCE_MS. */
+int cli_ping(const struct cli *c);
 
 /* Probe the data directory from a child process. Returns false if the probe does not finish within
  * one second, in which case accessing the directory may block indefinitely. */

@@ -50,6 +50,7 @@ struct cli_command {
 	const struct cli_flag *settings; /* configuration options that its help points out */
 	bool no_settings;          /* --KEY VALUE after the name is not a configuration option */
 	bool takes_server_command; /* its arguments, of any number, must follow "--" */
+	bool only_reports;         /* see cli_request() */
 	int (*run)(struct cli *c); /* returns the exit code */
 };
 

@@ -106,15 +106,6 @@ json_t *remote_local_status(struct cli *c)
 	return json_parse(buf_view(&a.out));
 }
 
-int remote_check_local(struct cli *c)
-{
-	const struct control_request request = {c->config.values.data_dir, "ping", NULL, 0,
-	                                        REMOTE_SILENCE_MS};
-	AUTO_CONTROL_RESULT response = {0};
-
-	return cli_request(c, &request, &response);
-}
-
 void remote_node_name(const struct cli *c, const char *name, char *ret, size_t cap)
 {
 	const char *self = c->config.values.node_name;

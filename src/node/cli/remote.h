@@ -42,11 +42,6 @@ CHECKED enum status remote_call_text(struct dist_client *client, const struct re
  * Returns NULL on failure; a failed request has already been reported to the user. */
 json_t *remote_local_status(struct cli *c);
 
-/* Ping the local node. Returns CLI_OK, or CLI_DOWN after printing why it did not answer within
- * REMOTE_SILENCE_MS. A command that only reports calls this before a request with a long timeout.
- */
-int remote_check_local(struct cli *c);
-
 /* Expand name to a full node name in ret. A name such as "erlmcp@host" is copied unchanged; a bare
  * host name gets the part before the "@" from the local node's name. */
 void remote_node_name(const struct cli *c, const char *name, char *ret, size_t cap);

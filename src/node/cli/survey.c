@@ -13,7 +13,7 @@
 #include "node/cli/cli.h"
 #include "node/cli/status.h"
 
-enum { PROMPT_STATUS_MS = 300, PROBE_TIMEOUT_MS = 10000 };
+enum { PROMPT_STATUS_MS = 150, PROBE_TIMEOUT_MS = 10000 };
 
 /* A call to one member, on a thread of its own. */
 struct question {
@@ -201,18 +201,18 @@ struct survey survey_of_members(struct cli *c)
 
 bool survey_local_responds(struct cli *c)
 {
-	AUTO_SURVEY survey = survey_of_members(c);
-	const bool has_quorum = cli_status_has_quorum(survey.status);
+	json_auto_t *status = cli_ping(c) == CLI_OK ? remote_local_status(c) : NULL;
+	const bool has_quorum = cli_status_has_quorum(status);
 	const json_t *member;
 	size_t i;
 
-	json_array_foreach (json_object_get(survey.status, "members"), i, member) {
+	json_array_foreach (json_object_get(status, "members"), i, member) {
 		if (!has_quorum && !json_get_bool(member, "self") &&
 		    !json_get_bool(member, "heard"))
 			(void)fprintf(stderr, "%s: this node cannot reach %s\n", c->program,
 			              json_get_str(member, "name"));
 	}
-	return survey.status != NULL;
+	return status != NULL;
 }
 
 int survey_connect_local(struct cli *c)
@@ -254,15 +254,20 @@ json_t *survey_missing(const struct survey *survey)
 
 void survey_report_member(const struct survey *survey, const char *node, const char *what)
 {
+	(void)fflush(stdout);
 	(void)fprintf(stderr, "%s: %s did not respond, so its %s are missing\n",
 	              survey->cli->program, node, what);
 }
 
 size_t survey_report_silent(const struct survey *survey, const char *what)
 {
-	json_auto_t *names = survey_missing(survey);
+	size_t n = 0;
 
-	for (size_t i = 0; i < json_array_size(names); i++)
-		survey_report_member(survey, json_string_value(json_array_get(names, i)), what);
-	return json_array_size(names);
+	SURVEY_EACH (member, survey) {
+		if (survey_is_missing(member)) {
+			survey_report_member(survey, member->name, what);
+			n++;
+		}
+	}
+	return n;
 }

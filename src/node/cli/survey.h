@@ -80,7 +80,8 @@ void survey_close(struct survey *survey);
  * wait for them. Returns the number of replies. */
 size_t survey_ask(struct survey *survey, const struct remote_call *call);
 
-/* Find the silent members at once, before asking only some. The others become SURVEY_FAILED. */
+/* Find out which members run. Those that do not, or cannot be reached, become SURVEY_SILENT, and
+ * the others SURVEY_FAILED. */
 void survey_probe(struct survey *survey);
 
 /* Return the text of value as a binary in arena, which is how functions take a filter. */

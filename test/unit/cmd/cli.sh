@@ -79,7 +79,7 @@ expect "eval without a node has its own exit code" 2 err "is not running"
 run "$bin/erlmcp-admin" cluster status
 expect "cluster status exits with 2 if the node is unreachable" 2 err "is not running"
 run "$bin/erlmcp-admin" upstreams
-expect "upstreams reports an unreachable node instead of an empty list" 1 out "is not responding"
+expect "upstreams reports an unreachable node instead of an empty list" 1 err "its upstreams are missing"
 run "$bin/erlmcp" nonsense
 expect "an unknown command is a usage error" 64 err 'unknown command "nonsense"'
 while IFS='|' read -r words message; do

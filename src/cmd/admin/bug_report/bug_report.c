@@ -134,7 +134,7 @@ static void read_member(void *arg, int fd)
 	const bool local = strcmp(source->node, source->cli->config.values.node_name) == 0;
 	struct dist_client *client = local ? NULL : remote_open_for(source->cli, source->node);
 
-	if (local && remote_check_local(source->cli) != CLI_OK)
+	if (local && cli_ping(source->cli) != CLI_OK)
 		return;
 	if (client != NULL)
 		dist_client_limit_silence(client, REMOTE_SILENCE_MS);

@@ -301,8 +301,6 @@ static int can_i_command(struct cli *c)
 	}
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
-		code = remote_check_local(c);
-	if (code == CLI_OK)
 		code = q.user == NULL ? ask_with_given_groups(c, &q) : ask_for_user(c, &q);
 	config_close(&c->config);
 	return code;
@@ -332,6 +330,7 @@ const struct cli_command can_i_commands[] = {
      .example = "bob github_delete_branch --groups dev",
      .max_args = 2,
      .flags = can_i_flags,
+     .only_reports = true,
      .run = can_i_command},
     {0},
 };

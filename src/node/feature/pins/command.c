@@ -46,17 +46,14 @@ static void ask_for_definitions(struct survey *survey, const char *upstream)
 	                                       .timeout_ms = 2 * FEATURE_CALL_TIMEOUT_US / 1000});
 }
 
-static json_t *parse_reply(const struct survey_member *member)
+static json_t *parse_reply(const struct survey *survey, const struct survey_member *member)
 {
 	const char *node = member->name;
 	json_t *reply =
 	    json_loadb((const char *)member->reply.base, member->reply.len, JSON_ALLOW_NUL, NULL);
 
 	if (reply == NULL)
-		(void)fprintf(stderr,
-		              "warning: %s did not respond, so definitions that only its clients "
-		              "have are missing\n",
-		              node);
+		survey_report_member(survey, node, "definitions");
 	if (json_get_bool(reply, "incomplete"))
 		(void)fprintf(stderr,
 		              "warning: %s has seen a definition that is too large or ambiguous to "
@@ -76,7 +73,7 @@ static json_t *gather_definitions(struct cli *c, const char *upstream, bool *ret
 
 	ask_for_definitions(&survey, upstream);
 	SURVEY_EACH (member, &survey) {
-		json_auto_t *reply = parse_reply(member);
+		json_auto_t *reply = parse_reply(&survey, member);
 
 		if (reply == NULL || json_get_bool(reply, "incomplete"))
 			*ret_is_partial = true;
