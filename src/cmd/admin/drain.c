@@ -83,6 +83,5 @@ int drain_command(struct cli *c)
 		code = cli_relay(c, cancel ? "drain-cancel" : "drain", NULL, 0, REQUEST_TIMEOUT_MS);
 	if (code == CLI_OK && !cancel && !cli_flag_is_set(c, "--no-wait"))
 		code = wait_until_drained(c);
-	config_close(&c->config);
 	return code;
 }

@@ -425,6 +425,5 @@ int explain_command(struct cli *c)
 		code = print_explanation(&response, json);
 		buf_close(&response);
 	}
-	config_close(&c->config);
 	return code;
 }

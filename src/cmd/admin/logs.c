@@ -213,12 +213,11 @@ static void select_lines(const struct log_reader *r, struct node_lines *list)
 static int print_new_entries(struct log_reader *r)
 {
 	struct node_lines list;
-	bool complete;
 
 	ask_members(r);
 	node_lines_init(&list);
 	node_lines_add(&list, &r->survey);
-	complete = node_lines_sort(&list);
+	node_lines_sort(&list);
 	select_lines(r, &list);
 	consume_lines(r, &list);
 	if (list.first > 0 && list.first < list.end) {
@@ -236,7 +235,7 @@ static int print_new_entries(struct log_reader *r)
 	node_lines_close(&list);
 	if (list.responded == 0)
 		return CLI_DOWN;
-	return complete && json_object_size(r->silent) == 0 ? CLI_OK : CLI_FAILED;
+	return json_object_size(r->silent) == 0 ? CLI_OK : CLI_FAILED;
 }
 
 /* Like print_new_entries(), for the first query. Its result can also be empty because the
@@ -307,15 +306,11 @@ int logs_show(struct cli *c)
 {
 	struct log_reader r = {
 	    .cli = c, .filter = json_object(), .positions = json_object(), .silent = json_object()};
-	int code = CLI_USAGE;
+	int code = parse_options(&r) ? cli_load_config(c, CLI_LOAD_CONNECT) : CLI_USAGE;
 
-	if (parse_options(&r)) {
-		code = cli_load_config(c, CLI_LOAD_CONNECT);
-		if (code == CLI_OK) {
-			r.survey = survey_of_members(c);
-			code = print_logs(&r);
-		}
-		config_close(&c->config);
+	if (code == CLI_OK) {
+		r.survey = survey_of_members(c);
+		code = print_logs(&r);
 	}
 	survey_close(&r.survey);
 	json_decref(r.filter);

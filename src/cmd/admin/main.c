@@ -93,7 +93,6 @@ static int show_cluster_status(struct cli *c)
 	if (code == CLI_OK)
 		code =
 		    cli_flag_is_set(c, "--watch") ? watch_status(c, json) : print_status(c, json);
-	config_close(&c->config);
 	return code;
 }
 

@@ -32,6 +32,5 @@ int metrics_command(struct cli *c)
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
 		code = cli_relay(c, "metrics", c->args, c->n_args, REQUEST_TIMEOUT_MS);
-	config_close(&c->config);
 	return code;
 }

@@ -209,10 +209,10 @@ int recover_command(struct cli *c)
 	const bool confirmed = cli_flag_is_set(c, "--yes");
 	struct store *s = NULL;
 	int code = cli_load_config(c, CLI_LOAD_OFFLINE);
-	int fd = -1;
+	int fd;
 
 	if (code != CLI_OK)
-		goto out;
+		return code;
 	code = CLI_FAILED;
 	fd = offline_lock(c, c->config.values.data_dir);
 	if (fd >= 0)
@@ -224,7 +224,5 @@ int recover_command(struct cli *c)
 	store_free(s);
 	if (fd >= 0)
 		(void)close(fd);
-out:
-	config_close(&c->config);
 	return code;
 }

@@ -465,6 +465,5 @@ int resolve_command(struct cli *c)
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
 		code = open_and_resolve(c, node, keep, confirmed);
-	config_close(&c->config);
 	return code;
 }

@@ -316,6 +316,5 @@ int sync_command(struct cli *c)
 		code = cli_flag_is_set(c, "--watch")
 		           ? watch_progress(c)
 		           : print_report(c, cli_flag_is_set(c, "--json"));
-	config_close(&c->config);
 	return code == CLI_OK && !completed ? CLI_FAILED : code;
 }

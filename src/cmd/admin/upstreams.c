@@ -870,6 +870,5 @@ int upstreams_show(struct cli *c)
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
 		code = run_on_members(c, updates, restarts);
-	config_close(&c->config);
 	return code;
 }

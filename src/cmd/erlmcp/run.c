@@ -121,7 +121,6 @@ static int add_command_file(struct cli *c)
 		(void)fprintf(stderr, "erlmcp: too many options\n");
 		code = CLI_USAGE;
 	}
-	config_close(&c->config);
 	return code;
 }
 
@@ -156,7 +155,6 @@ static int refuse_root_for_other_user(struct cli *c)
 		              data_dir);
 		code = CLI_FAILED;
 	}
-	config_close(&c->config);
 	return code;
 }
 
@@ -230,7 +228,6 @@ int run_foreground(struct cli *c)
 		code = EXIT_START;
 	if (code == CLI_OK)
 		code = run_node(c, false);
-	config_close(&c->config);
 	return code;
 }
 
@@ -464,7 +461,6 @@ int run_start(struct cli *c)
 			code = start_daemon(c, servers);
 		}
 	}
-	config_close(&c->config);
 	return code;
 }
 
@@ -496,7 +492,6 @@ int run_stop(struct cli *c)
 	if (code == CLI_DOWN && serve_instance_is_addressed(c))
 		(void)fprintf(stderr, "erlmcp: to stop the running `erlmcp serve`, press Ctrl-C in "
 		                      "its terminal or send it SIGTERM\n");
-	config_close(&c->config);
 	return code;
 }
 
@@ -562,7 +557,6 @@ static int restore_start(struct cli *c)
 		    st == ST_REFUSED ? "it is not this user's private file" : status_text(st));
 		code = CLI_FAILED;
 	}
-	config_close(&c->config);
 	return code;
 }
 
@@ -574,7 +568,6 @@ static int refuse_to_drop_settings(struct cli *c)
 
 	if (code == CLI_OK && c->config.n_errors == 0 && !start_settings_allow_restart(c))
 		code = CLI_CONFIG;
-	config_close(&c->config);
 	return code;
 }
 
@@ -618,6 +611,5 @@ int run_restart(struct cli *c)
 		code = stop_if_restartable(c, cli_flag_is_set(c, "--now"));
 	if (code == CLI_OK)
 		code = start_daemon(c, servers);
-	config_close(&c->config);
 	return code;
 }

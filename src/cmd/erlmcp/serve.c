@@ -233,12 +233,10 @@ static int run_local_cluster(struct cli *c, struct local_cluster_config *config)
 	}
 	if (code == CLI_OK)
 		code = choose_endpoint(&c->config, config);
-	config_close(&c->config);
 	if (code == CLI_OK)
 		code = local_cluster_start(c, config, &cluster);
 	if (code == CLI_OK)
 		code = serve_cluster(&cluster, config->http_port, &c->config.values);
-	config_close(&c->config);
 	return code;
 }
 

@@ -392,6 +392,5 @@ int run_stdio(struct cli *c)
 		local_cluster_stop(&d.cluster);
 	bridge_free(d.bridge);
 	free(urls);
-	config_close(&c->config);
 	return code;
 }

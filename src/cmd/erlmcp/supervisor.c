@@ -62,7 +62,6 @@ static int node_process_main(const struct supervisor *sup, unsigned index, int l
 	    getppid() != supervisor_pid)
 		return EXIT_START;
 	if (index > 0) {
-		config_close(&sup->cli->config);
 		local_config_select_node(sup->cluster, index);
 		if (cli_load_config(sup->cli, CLI_LOAD_RUN) != CLI_OK)
 			return EXIT_START;

@@ -240,6 +240,5 @@ int run_validate(struct cli *c)
 		(void)fprintf(stderr, "%s: cannot check the configuration\n", c->program);
 		code = CLI_FAILED;
 	}
-	config_close(&c->config);
 	return code;
 }

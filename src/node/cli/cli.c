@@ -147,6 +147,7 @@ static int load_config(struct cli *c, enum cli_load_mode mode)
 		host.resolve = resolve_stub;
 	else if (mode != CLI_LOAD_RUN)
 		host.resolve = resolve_with_timeout;
+	config_close(&c->config);
 	st = config_load(&in, &c->config);
 	attribute_to_settings_file(&c->config);
 	settings_file_report_errors(&c->config);
@@ -179,7 +180,6 @@ int cli_load_config(struct cli *c, enum cli_load_mode mode)
 		start_settings_warn(c);
 	if (found != SERVE_INSTANCE_SELECTED)
 		return found == SERVE_INSTANCE_NONE ? CLI_OK : CLI_USAGE;
-	config_close(&c->config);
 	code = load_config(c, mode);
 	c->config.values.local = true;
 	return code;
@@ -428,6 +428,7 @@ int cli_main(struct cli *c, int argc, char **argv)
 	}
 	if (cmd != NULL)
 		code = run_command(c, cmd);
+	config_close(&c->config);
 	cli_free_arguments(c);
 	return code;
 }

@@ -58,8 +58,8 @@ enum cli_load_mode {
 	CLI_LOAD_DIAGNOSE, /* like CLI_LOAD_SHOW, but redirected (see serve_instance.h) */
 };
 
-/* Load the configuration into c->config. Returns CLI_OK, or another exit code after printing the
- * errors to stderr. The caller must call config_close() in either case. */
+/* Load the configuration into c->config, replacing an earlier one. Returns CLI_OK, or another exit
+ * code after printing the errors to stderr. cli_main() closes it. */
 int cli_load_config(struct cli *c, enum cli_load_mode mode);
 
 /* Store the release directory in ret: ERLMCP_ROOT if it is set, otherwise the release that contains

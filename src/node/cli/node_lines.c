@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/cli/since.h"
@@ -45,7 +46,7 @@ static int compare_lines(const void *a, const void *b)
 	return memcmp(x->at, y->at, x->len < y->len ? x->len : y->len);
 }
 
-bool node_lines_sort(struct node_lines *list)
+void node_lines_sort(struct node_lines *list)
 {
 	size_t count = 0;
 	size_t start = 0;
@@ -53,10 +54,8 @@ bool node_lines_sort(struct node_lines *list)
 	for (size_t i = 0; i < list->text.len; i++)
 		count += list->text.base[i] == '\n';
 	free(list->lines);
-	list->n = list->first = list->end = 0;
-	list->lines = calloc(count + 1, sizeof *list->lines);
-	if (list->lines == NULL)
-		return false;
+	list->n = list->first = 0;
+	list->lines = xcalloc(count + 1, sizeof *list->lines);
 	for (size_t i = 0; i < list->text.len; i++) {
 		if (list->text.base[i] != '\n')
 			continue;
@@ -65,7 +64,6 @@ bool node_lines_sort(struct node_lines *list)
 	}
 	qsort(list->lines, list->n, sizeof *list->lines, compare_lines);
 	list->end = list->n;
-	return true;
 }
 
 void node_lines_select(struct node_lines *list, size_t skip, size_t limit)

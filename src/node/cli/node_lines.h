@@ -32,9 +32,8 @@ void node_lines_close(struct node_lines *list);
 /* Add the replies to the latest question of a survey. This invalidates `lines`. */
 void node_lines_add(struct node_lines *list, const struct survey *survey);
 
-/* Sort the lines, each of which starts with its time, and select all. Returns false if out of
- * memory. */
-bool node_lines_sort(struct node_lines *list);
+/* Sort the lines, each of which starts with its time, and select all. */
+void node_lines_sort(struct node_lines *list);
 /* Select the latest `limit` lines that precede the latest `skip`. */
 void node_lines_select(struct node_lines *list, size_t skip, size_t limit);
 

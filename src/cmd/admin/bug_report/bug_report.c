@@ -405,6 +405,5 @@ int bug_report_command(struct cli *c)
 	else if (code == CLI_OK)
 		(void)printf("Wrote %s. Inspect it before you share it: tar -xvf %s\n", c->args[0],
 		             c->args[0]);
-	config_close(&c->config);
 	return error != 0 || !complete ? CLI_FAILED : code;
 }

@@ -516,6 +516,5 @@ int doctor_show(struct cli *c)
 	json_decref(d.status);
 	json_decref(d.findings);
 	json_decref(d.all_findings);
-	config_close(&c->config);
 	return code;
 }

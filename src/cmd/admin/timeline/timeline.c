@@ -319,6 +319,5 @@ int timeline_show(struct cli *c)
 	if (code == CLI_OK && c->n_args == 0)
 		code = report_missing_nodes(&survey, &s);
 	incident_close(&s);
-	config_close(&c->config);
 	return code;
 }

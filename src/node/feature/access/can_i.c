@@ -193,7 +193,8 @@ static json_t *fetch_latest_login(struct cli *c, const char *user, bool *ret_com
 
 	node_lines_init(&list);
 	query_records(&list, &survey, filter);
-	for (size_t i = node_lines_sort(&list) ? list.n : 0; login == NULL && i > 0; i--) {
+	node_lines_sort(&list);
+	for (size_t i = list.n; login == NULL && i > 0; i--) {
 		if (audit_line_has(audit_line_fields(list.lines[i - 1]), "method",
 		                   RECORD_METHOD_LOGIN))
 			login = audit_line_parse(list.lines[i - 1]);
@@ -302,7 +303,6 @@ static int can_i_command(struct cli *c)
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
 		code = q.user == NULL ? ask_with_given_groups(c, &q) : ask_for_user(c, &q);
-	config_close(&c->config);
 	return code;
 }
 

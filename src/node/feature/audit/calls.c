@@ -171,21 +171,17 @@ static void select_records(struct call_list *calls)
 	node_lines_select(list, calls->skip, calls->limit);
 }
 
-/* Search with each filter of the scope, and the given changes to it. Returns false if out of
- * memory. */
-static bool search(struct call_list *calls, json_t *changes)
+/* Search with each filter of the scope, and the given changes to it. */
+static void search(struct call_list *calls, json_t *changes)
 {
-	bool is_sorted;
-
 	for (size_t i = 0; i < json_array_size(calls->scope.filters); i++) {
 		json_auto_t *filter = json_copy(json_array_get(calls->scope.filters, i));
 
 		(void)json_object_update(filter, changes);
 		query_records(&calls->records, &calls->scope.survey, filter);
 	}
-	is_sorted = node_lines_sort(&calls->records);
+	node_lines_sort(&calls->records);
 	select_records(calls);
-	return is_sorted;
 }
 
 static int compare_latest_first(const void *a, const void *b)
@@ -219,7 +215,7 @@ static int64_t find_write_time(const struct node_lines *list, size_t rank)
 /* A node returns the calls that ended last, whereas the list has those that began last. So a long
  * call can displace a later one, which --until would then skip. Every displaced call began before
  * the returned ones were written, so search that part of the list's period again. */
-static bool add_displaced_records(struct call_list *calls, size_t asked)
+static void add_displaced_records(struct call_list *calls, size_t asked)
 {
 	const struct node_lines *list = &calls->records;
 	const char *until = json_opt_str(json_array_get(calls->scope.filters, 0), "until");
@@ -231,7 +227,7 @@ static bool add_displaced_records(struct call_list *calls, size_t asked)
 	char time[TIMESTAMP_SIZE];
 
 	if (until_ms <= since_ms)
-		return true;
+		return;
 	timestamp_format(since_ms, time);
 	(void)json_object_set_new(changes, "since", json_string(time));
 	if (until_ms != INT64_MAX) {
@@ -239,7 +235,7 @@ static bool add_displaced_records(struct call_list *calls, size_t asked)
 		if (until == NULL || strcmp(time, until) < 0)
 			(void)json_object_set_new(changes, "until", json_string(time));
 	}
-	return search(calls, changes);
+	search(calls, changes);
 }
 
 /* Ask for one record more than the list has, to learn whether it is cut. Returns false if a search
@@ -249,14 +245,13 @@ static bool find_records(struct call_list *calls)
 	const size_t asked = MIN(calls->skip + calls->limit + 1, NODE_LINES_LIMIT_MAX);
 	json_auto_t *changes = json_pack("{s:I}", "limit", (json_int_t)asked);
 	struct node_lines *list = &calls->records;
-	bool is_complete = search(calls, changes);
 	json_t *note;
 	size_t i;
 
+	search(calls, changes);
 	if (list->n >= asked && list->end > 0) {
-		is_complete = add_displaced_records(calls, asked);
-		if (is_complete)
-			calls->cut = node_lines_cut(list, "calls");
+		add_displaced_records(calls, asked);
+		calls->cut = node_lines_cut(list, "calls");
 	}
 	json_array_foreach (calls->notes, i, note) {
 		if (json_object_get(note, "incomplete") == NULL)
@@ -265,7 +260,7 @@ static bool find_records(struct call_list *calls)
 		              json_get_str(note, "node"), json_get_str(note, "incomplete"));
 		(void)json_array_append(calls->incomplete, note);
 	}
-	return is_complete && json_array_size(calls->incomplete) == 0;
+	return json_array_size(calls->incomplete) == 0;
 }
 
 static void print_records(const struct call_list *calls, bool as_json)
@@ -319,16 +314,13 @@ static int calls_show(struct cli *c)
 {
 	json_auto_t *filter =
 	    json_pack("{s:i, s:b, s:b}", "limit", LIMIT_DEFAULT, "files", true, "gaps", true);
-	int code = CLI_USAGE;
 	size_t skip = 0;
+	int code;
 
-	if (query_parse_filter(c, filter, &skip)) {
-		code = cli_load_config(c, CLI_LOAD_CONNECT);
-		if (code == CLI_OK)
-			code = print_calls(c, filter, skip);
-		config_close(&c->config);
-	}
-	return code;
+	if (!query_parse_filter(c, filter, &skip))
+		return CLI_USAGE;
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	return code == CLI_OK ? print_calls(c, filter, skip) : code;
 }
 
 static const struct cli_flag calls_flags[] = {

@@ -358,6 +358,5 @@ int usage_command(struct cli *c)
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
 		code = run_report(&report);
-	config_close(&c->config);
 	return code;
 }

@@ -127,7 +127,6 @@ static int run_log_level(struct cli *c)
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
 		code = show_or_set_levels(c);
-	config_close(&c->config);
 	return code;
 }
 
@@ -180,7 +179,6 @@ static int run_lift_quarantine(struct cli *c)
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
 		code = lift_on_all_members(c, name);
-	config_close(&c->config);
 	return code;
 }
 
@@ -303,7 +301,6 @@ static int run_in_flight(struct cli *c)
 
 	if (code == CLI_OK)
 		code = show_calls_in_flight(c, cli_flag_is_set(c, "--json"));
-	config_close(&c->config);
 	return code;
 }
 

@@ -302,7 +302,6 @@ static int run_pin(struct cli *c)
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
 		code = write_or_compare(c, &options);
-	config_close(&c->config);
 	return code;
 }
 

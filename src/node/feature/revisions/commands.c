@@ -518,7 +518,6 @@ static int run_command(struct cli *c)
 		code = CLI_USAGE;
 	}
 	json_decref(command.request);
-	config_close(&c->config);
 	return code;
 }
 

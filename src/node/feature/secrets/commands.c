@@ -241,6 +241,5 @@ int secret_command(struct cli *c)
 		code = set_secret(c, c->args[0]);
 	else if (code == CLI_OK)
 		code = remove_secret(c, c->args[0]);
-	config_close(&c->config);
 	return code;
 }
