@@ -185,8 +185,7 @@ void config_print_json(const struct config *c, struct buf *b)
 			(void)json_object_set_new(
 			    j, "set", json_boolean(secret_at(&config_keys[i], c)[0] != '\0'));
 		(void)json_object_set_new(j, "source", json_string(source_names[o->source]));
-		(void)json_object_set_new(
-		    j, "where", o->location[0] == '\0' ? json_null() : json_text(o->location));
+		(void)json_object_set_new(j, "where", json_text_or_null(o->location));
 		buf_printf(b, "%s\n  \"%s\":", i == 0 ? "" : ",", config_keys[i].name);
 		json_write(b, j);
 	}

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/text.h"
 #include "mcp/payload.h"
 
@@ -169,4 +170,16 @@ bool mcp_result_is_error(struct bytes_view result)
 		rest = (struct bytes_view){at, (size_t)(end - at)};
 	}
 	return false;
+}
+
+const char *mcp_known_call_method(const char *method, const char *otherwise)
+{
+	static const char *const methods[] = {"tools/call", "prompts/get", "resources/read",
+	                                      "completion/complete", "skills/get"};
+
+	for (size_t i = 0; method != NULL && i < ARRAY_LEN(methods); i++) {
+		if (strcmp(method, methods[i]) == 0)
+			return methods[i];
+	}
+	return otherwise;
 }

@@ -82,4 +82,8 @@ bool mcp_result_is_error(struct bytes_view result);
  * extension (SEP-2663). */
 bool mcp_declares_tasks_extension(const json_t *capabilities);
 
+/* Return method, which may be NULL, as a static string if calls are known to use it. Clients can
+ * make up other names, which must not appear in a metric or a bug report. */
+const char *mcp_known_call_method(const char *method, const char *otherwise);
+
 #endif

@@ -20,8 +20,7 @@ void login_encode(const struct login *login, struct buf *out)
 	buf_u8(out, FORMAT);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		buf_bytes(out, texts[i], strlen(texts[i]) + 1);
-	buf_u32(out, (uint32_t)login->provider_token.len);
-	buf_bytes(out, login->provider_token.at, login->provider_token.len);
+	buf_bytes32(out, login->provider_token.at, login->provider_token.len);
 	buf_bytes(out, &login->hashes, sizeof login->hashes);
 	buf_u64(out, (uint64_t)login->created_ms);
 	buf_u64(out, (uint64_t)login->ends_ms);
@@ -72,7 +71,6 @@ bool login_decode(struct bytes_view value, struct login *ret)
 	const char **const texts[] = {&ret->user, &ret->principal, &ret->identity,
 	                              &ret->client_name, &ret->resource};
 	struct cursor in = cursor_of(value.at, value.len);
-	uint32_t token_len;
 	uint8_t format;
 
 	if (cursor_u8(&in, &format) != ST_OK || format != FORMAT)
@@ -81,13 +79,11 @@ bool login_decode(struct bytes_view value, struct login *ret)
 		if (!read_text(&in, texts[i]))
 			return false;
 	}
-	if (cursor_u32(&in, &token_len) != ST_OK ||
-	    cursor_bytes(&in, token_len, &ret->provider_token.at) != ST_OK ||
+	if (cursor_bytes32(&in, &ret->provider_token) != ST_OK ||
 	    !read_bytes(&in, &ret->hashes, sizeof ret->hashes) ||
 	    !read_time(&in, &ret->created_ms) || !read_time(&in, &ret->ends_ms) ||
 	    cursor_u64(&in, &ret->claim_id) != ST_OK || !read_time(&in, &ret->claim_ends_ms))
 		return false;
-	ret->provider_token.len = token_len;
 	for (ret->n_generations = 0; in.left > 0 && ret->n_generations < LOGIN_GENERATIONS_MAX;) {
 		struct login_generation *generation = &ret->generations[ret->n_generations++];
 

@@ -38,8 +38,7 @@ static void put_names(struct buf *key, const json_t *names)
 
 	buf_u32(key, (uint32_t)json_array_size(names));
 	json_array_foreach (names, i, name) {
-		buf_u32(key, (uint32_t)json_string_length(name));
-		buf_bytes(key, json_string_value(name), json_string_length(name));
+		buf_bytes32(key, json_string_value(name), json_string_length(name));
 	}
 }
 

@@ -91,17 +91,6 @@ bool journal_has_unsettled_mutation(struct ipc_session session)
 	return false;
 }
 
-static bool has_stream(struct ipc_session session, uint32_t stream)
-{
-	struct ipc_stream s;
-
-	while (ipc_next_stream(&session, &s)) {
-		if (s.id == stream)
-			return true;
-	}
-	return false;
-}
-
 /* The stream ID is derived from the digest, so two nodes that receive the same mutating request use
  * the same journal and only the first executes it. Once a call is delivered or canceled, an
  * identical request counts as a new call unless it has an idempotency key. Its stream then follows
@@ -127,7 +116,7 @@ bool journal_select_stream(struct ipc_session session, uint64_t digest, bool has
 			*ret = s.id;
 		}
 	}
-	while (has_stream(session, *ret))
+	while (ipc_has_stream(session, *ret))
 		*ret = (*ret + step) | MCP_STREAM_JOURNAL_BIT;
 	return false;
 }

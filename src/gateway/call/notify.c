@@ -65,20 +65,17 @@ static void notify_subscribers(struct gateway_call *call, double progress, struc
 static void add_to_batch(struct buf *batch, double progress, struct bytes_view text)
 {
 	buf_bytes(batch, &progress, sizeof progress);
-	buf_u32(batch, (uint32_t)text.len);
-	buf_bytes(batch, text.at, text.len);
+	buf_bytes32(batch, text.at, text.len);
 }
 
 static bool next_notification(struct cursor *c, double *ret_progress, struct bytes_view *ret_text)
 {
 	const uint8_t *progress;
-	uint32_t len;
 
-	if (cursor_bytes(c, sizeof(double), &progress) != ST_OK || cursor_u32(c, &len) != ST_OK ||
-	    cursor_bytes(c, len, &ret_text->at) != ST_OK)
+	if (cursor_bytes(c, sizeof(double), &progress) != ST_OK ||
+	    cursor_bytes32(c, ret_text) != ST_OK)
 		return false;
 	memcpy(ret_progress, progress, sizeof *ret_progress);
-	ret_text->len = len;
 	return true;
 }
 

@@ -183,6 +183,16 @@ size_t frontend_peer_list(const struct frontend *f, uint64_t *ret, size_t max)
 	return n;
 }
 
+void frontend_peer_broadcast(struct frontend *f, uint8_t type, const uint8_t *bytes, size_t len)
+{
+	uint64_t peers[MEMBERS_MAX];
+	const size_t n = frontend_peer_list(f, peers, MEMBERS_MAX);
+
+	for (size_t i = 0; i < n; i++)
+		(void)!frontend_peer_send(f, peers[i], (struct bytes_view){&type, 1},
+		                          (struct bytes_view){bytes, len});
+}
+
 bool frontend_process_is_available(const struct frontend *f, uint64_t process)
 {
 	const struct peer_route_list *list = &f->peers.list;

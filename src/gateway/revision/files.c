@@ -198,16 +198,6 @@ bool revision_files_changes_upstream(const struct gateway *gw, const char *name)
 
 /* --- Before the first revision --------------------------------------------------------------- */
 
-/* A lost message is replaced by the next one. */
-static void broadcast(struct frontend *f, uint8_t type, const uint8_t *bytes, size_t len)
-{
-	uint64_t peers[MEMBERS_MAX];
-
-	for (size_t n = frontend_peer_list(f, peers, MEMBERS_MAX); n > 0; n--)
-		(void)!frontend_peer_send(f, peers[n - 1], (struct bytes_view){&type, 1},
-		                          (struct bytes_view){bytes, len});
-}
-
 static const uint8_t *served_digest(const struct gateway *gw, enum revision_part part)
 {
 	return part == REVISION_RULES ? access_digest(gw) : upstream_config_digest(gw);
@@ -222,7 +212,7 @@ static void compare_served(struct revision_files *files, enum revision_part part
 	const char *alarm = NULL;
 
 	if (active && digest != NULL && files->polls % POLLS_PER_ROUND == 0)
-		broadcast(f, served_messages[part], digest, SERVED_DIGEST_BYTES);
+		frontend_peer_broadcast(f, served_messages[part], digest, SERVED_DIGEST_BYTES);
 	if (active && agreement_is_overdue(&files->agreement, part, files->polled_us))
 		alarm = "what a client can use depends on the node that it reaches. Install "
 		        "the same file on all nodes, or run `erlmcp-admin apply`";
@@ -256,7 +246,7 @@ static void send_report(struct revision_files *files, const struct files_report 
 	}
 	buf_printf(&b, "%s", files->members.names[files->members.self]);
 	if (buf_status(&b) == ST_OK)
-		broadcast(files->gw->frontend, FILES_REPORT, b.base, b.len);
+		frontend_peer_broadcast(files->gw->frontend, FILES_REPORT, b.base, b.len);
 }
 
 /* Return the entry of a process that has sent a valid message about its files. */
@@ -519,7 +509,8 @@ static void compare_credentials(struct revision_files *files, struct buf *status
 	if (files->polls % POLLS_PER_ROUND == 0)
 		drift_write_report(&files->drift, files->gw, &report);
 	if (report.len > 0)
-		broadcast(files->gw->frontend, FILES_CREDENTIALS, report.base, report.len);
+		frontend_peer_broadcast(files->gw->frontend, FILES_CREDENTIALS, report.base,
+		                        report.len);
 	drift_describe(&files->drift, files->polled_us, status);
 }
 

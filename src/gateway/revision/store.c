@@ -200,18 +200,7 @@ uint64_t revision_of_backup(const struct store *backup)
 
 static void append_field(struct buf *ret, struct bytes_view field)
 {
-	buf_u32(ret, (uint32_t)field.len);
-	buf_bytes(ret, field.at, field.len);
-}
-
-static bool read_field(struct cursor *in, struct bytes_view *ret)
-{
-	uint32_t len;
-
-	if (cursor_u32(in, &len) != ST_OK)
-		return false;
-	ret->len = len;
-	return cursor_bytes(in, len, &ret->at) == ST_OK;
+	buf_bytes32(ret, field.at, field.len);
 }
 
 /* An export has the head and then the stored bytes of each current part, as fields, and ends with
@@ -249,7 +238,7 @@ enum status revision_import(struct bytes_view exported, const struct keyring *ke
 {
 	struct cursor in = cursor_of(exported.at, exported.len);
 	struct bytes_view field;
-	json_auto_t *head = read_field(&in, &field) ? json_parse(field) : NULL;
+	json_auto_t *head = cursor_bytes32(&in, &field) == ST_OK ? json_parse(field) : NULL;
 	enum status st = head == NULL ? ST_MALFORMED : ST_OK;
 	char name[KEY_SIZE];
 
@@ -259,7 +248,7 @@ enum status revision_import(struct bytes_view exported, const struct keyring *ke
 
 		ret_parts[part] = NULL;
 		if (st == ST_OK && *ret_number > 0)
-			st = read_field(&in, &field)
+			st = cursor_bytes32(&in, &field) == ST_OK
 			         ? decode_part(keyring, name, stored, field, &ret_parts[part])
 			         : ST_MALFORMED;
 	}
@@ -270,11 +259,13 @@ struct bytes_view revision_exported_sealed_servers(struct bytes_view exported)
 {
 	struct cursor in = cursor_of(exported.at, exported.len);
 	struct bytes_view field;
-	json_auto_t *head = read_field(&in, &field) ? json_parse(field) : NULL;
+	json_auto_t *head = cursor_bytes32(&in, &field) == ST_OK ? json_parse(field) : NULL;
 	char name[KEY_SIZE];
 	const json_t *stored = find_part(head, newest_entry(head), REVISION_SERVERS, name);
 
-	return json_get_bool(stored, "sealed") && read_field(&in, &field) ? field : text_view("");
+	return json_get_bool(stored, "sealed") && cursor_bytes32(&in, &field) == ST_OK
+	           ? field
+	           : text_view("");
 }
 
 uint32_t revision_exported_state_version(struct bytes_view exported)
@@ -284,7 +275,7 @@ uint32_t revision_exported_state_version(struct bytes_view exported)
 	uint32_t version;
 
 	for (size_t i = 0; i < 1 + REVISION_PARTS; i++) {
-		if (!read_field(&in, &field))
+		if (cursor_bytes32(&in, &field) != ST_OK)
 			return STATE_VERSION_NONE;
 	}
 	return cursor_u32(&in, &version) == ST_OK ? version : STATE_VERSION_NONE;

@@ -7,8 +7,8 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "lib/base/alloc.h"
-#include "lib/base/array.h"
 #include "lib/base/json_text.h"
+#include "mcp/protocol.h"
 #include "telemetry/audit/call_record.h"
 #include "telemetry/trace/tracer.h"
 #include "upstream/catalog.h"
@@ -103,19 +103,6 @@ void telemetry_tick(struct gateway *gw)
 
 /* --- Metrics --------------------------------------------------------------------------------- */
 
-/* Return method if calls are known to use it. A client can send any other name. */
-static const char *known_call_method(const char *method, const char *otherwise)
-{
-	static const char *const methods[] = {"tools/call", "prompts/get", "resources/read",
-	                                      "completion/complete", "skills/get"};
-
-	for (size_t i = 0; method != NULL && i < ARRAY_LEN(methods); i++) {
-		if (strcmp(method, methods[i]) == 0)
-			return methods[i];
-	}
-	return otherwise;
-}
-
 static const char *outcome_label(const struct call_record *record)
 {
 	if (record->unanswered)
@@ -127,7 +114,8 @@ void telemetry_count_call(struct gateway *gw, const struct call_record *record)
 {
 	struct telemetry *t = gw->telemetry;
 	struct call_labels labels = {.server = record->upstream == NULL ? "" : record->upstream,
-	                             .method = known_call_method(record->method, CALL_LABEL_OTHER),
+	                             .method =
+	                                 mcp_known_call_method(record->method, CALL_LABEL_OTHER),
 	                             .tool = "",
 	                             .outcome = outcome_label(record)};
 
@@ -384,7 +372,7 @@ void client_span_end(struct gateway *gw, const struct call *call, int64_t starte
                      enum attempt_end end, struct bytes_view response)
 {
 	const char *target = call->entry->text.json.len > 0 ? call->entry->name : NULL;
-	const char *method = known_call_method(call->method, "_OTHER");
+	const char *method = mcp_known_call_method(call->method, "_OTHER");
 	const struct span_result result = classify_attempt(call, end, response);
 	struct span span = {.context = span_context_parse(call->traceparent),
 	                    .parent = span_context_parse(call->context.traceparent),

@@ -59,18 +59,7 @@ static void batch_sink_send(struct response_sink *sink, struct bytes_view messag
 	}
 	if (message.len == 0)
 		return; /* SSE keep-alive comment */
-	buf_u32(&b->responses, (uint32_t)message.len);
-	buf_bytes(&b->responses, message.at, message.len);
-}
-
-static bool next_response(struct cursor *c, struct bytes_view *ret)
-{
-	uint32_t len;
-
-	if (cursor_u32(c, &len) != ST_OK)
-		return false;
-	ret->len = len;
-	return cursor_bytes(c, len, &ret->at) == ST_OK;
+	buf_bytes32(&b->responses, message.at, message.len);
 }
 
 static void batch_sink_begin(struct response_sink *sink)
@@ -84,7 +73,7 @@ static void batch_sink_begin(struct response_sink *sink)
 	b->streaming = true;
 	if (b->request != NULL)
 		request_begin_stream(b->request);
-	while (next_response(&c, &response))
+	while (cursor_bytes32(&c, &response) == ST_OK)
 		batch_send_event(b, response);
 	buf_close(&b->responses);
 	buf_init(&b->responses, SIZE_MAX);
@@ -97,7 +86,7 @@ static void batch_send_responses(struct batch *b)
 	struct bytes_view response;
 	struct buf list = buf_with_limit(SIZE_MAX);
 
-	while (next_response(&c, &response)) {
+	while (cursor_bytes32(&c, &response) == ST_OK) {
 		buf_printf(&list, list.len == 0 ? "[" : ",");
 		buf_bytes(&list, response.at, response.len);
 	}

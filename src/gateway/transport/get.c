@@ -123,17 +123,6 @@ static void open_session_stream(struct response *response, struct ipc_session st
 
 /* --- GET ------------------------------------------------------------------------------------- */
 
-static bool has_stream(struct ipc_session session, uint32_t id)
-{
-	struct ipc_stream s;
-
-	while (ipc_next_stream(&session, &s)) {
-		if (s.id == id)
-			return true;
-	}
-	return false;
-}
-
 /* Send a retry delay and close the stream, so that the client reconnects, possibly to another node.
  * An HTTP error would make it give up. */
 static void send_reconnect(struct mcp_request *request)
@@ -176,7 +165,7 @@ static void on_session_lookup(struct replica_request *lookup, const struct ipc_r
 	                               &request->session)) {
 		request_send_error(request, 404, NULL, RPC_SESSION_NOT_FOUND, "Session not found");
 	} else if (request->last_event.stream != 0 &&
-	           !has_stream(stored, request->last_event.stream)) {
+	           !ipc_has_stream(stored, request->last_event.stream)) {
 		/* The response has been delivered already, or has expired. */
 		request_send_error(request, 405, NULL, RPC_REJECTED,
 		                   "the response to this call is no longer stored");

@@ -221,15 +221,10 @@ void reconnections_on_peer_message(void *gateway, uint64_t from, struct bytes_vi
 
 static void send_report(struct gateway *gw)
 {
-	const uint8_t type = BUSY_SESSIONS;
 	struct buf *report = &gw->reconnections->report;
-	uint64_t peers[MEMBERS_MAX];
-	const size_t n =
-	    report->len == 0 ? 0 : frontend_peer_list(gw->frontend, peers, MEMBERS_MAX);
 
-	for (size_t i = 0; i < n; i++)
-		(void)!frontend_peer_send(gw->frontend, peers[i], (struct bytes_view){&type, 1},
-		                          buf_view(report));
+	if (report->len > 0)
+		frontend_peer_broadcast(gw->frontend, BUSY_SESSIONS, report->base, report->len);
 	buf_reset(report);
 }
 

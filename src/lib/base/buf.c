@@ -72,6 +72,13 @@ void buf_bytes(struct buf *b, const void *bytes, size_t len)
 		memcpy(at, bytes, len);
 }
 
+void buf_bytes32(struct buf *b, const void *bytes, size_t len)
+{
+	assert(len <= UINT32_MAX);
+	buf_u32(b, (uint32_t)len);
+	buf_bytes(b, bytes, len);
+}
+
 void buf_text16(struct buf *b, const char *text)
 {
 	size_t len = strlen(text);

@@ -127,6 +127,8 @@ static inline void buf_u64(struct buf *b, uint64_t v)
 /* Append a string with a 16-bit length prefix. Sets the buffer's status to ST_LIMIT if the string
  * exceeds 65535 bytes. */
 void buf_text16(struct buf *b, const char *text);
+/* Append len bytes, which must be below 4 GiB, with a 32-bit length prefix. */
+void buf_bytes32(struct buf *b, const void *bytes, size_t len);
 
 /* Append printf-formatted text, excluding the terminating NUL. Errors are reported by
  * buf_status(). */

@@ -97,6 +97,20 @@ CHECKED static inline enum status cursor_u64(struct cursor *c, uint64_t *ret)
 	return ST_OK;
 }
 
+/* Read bytes with a 32-bit length prefix, which *ret borrows. Returns ST_MALFORMED if they are
+ * truncated. */
+CHECKED static inline enum status cursor_bytes32(struct cursor *c, struct bytes_view *ret)
+{
+	struct cursor probe = *c;
+	uint32_t len;
+
+	if (cursor_u32(&probe, &len) != ST_OK || cursor_bytes(&probe, len, &ret->at) != ST_OK)
+		return ST_MALFORMED;
+	ret->len = len;
+	*c = probe;
+	return ST_OK;
+}
+
 /* Read a string with a 16-bit length prefix into ret, a buffer of cap bytes, and NUL-terminate it.
  * Returns ST_LIMIT if it does not fit, or ST_MALFORMED if it is truncated or contains a NUL. */
 CHECKED static inline enum status cursor_text16(struct cursor *c, char *ret, size_t cap)

@@ -72,6 +72,11 @@ static void write_compact(struct buf *b, json_t *root, size_t extra_flags)
 	json_decref(root);
 }
 
+json_t *json_text_or_null(const char *text)
+{
+	return text[0] == '\0' ? json_null() : json_text(text);
+}
+
 void json_write(struct buf *b, json_t *root)
 {
 	write_compact(b, root, 0);

@@ -13,6 +13,8 @@ void utf8_append_sanitized(struct buf *b, struct bytes_view text);
 
 /* Create a JSON string, replacing invalid UTF-8 bytes with U+FFFD. Returns a new reference. */
 json_t *json_text(const char *text);
+/* Like json_text(), but return the JSON value null for "". */
+json_t *json_text_or_null(const char *text);
 
 /* Append root to b as compact JSON and release the reference to root. Sets the status of b to
  * ST_NOMEM if root is NULL or serialization runs out of memory. */

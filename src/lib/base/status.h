@@ -50,6 +50,14 @@ struct parse_error {
 	const char *reason; /* static string describing the violated rule */
 };
 
+/* Fill in *error, and return st. */
+static inline enum status parse_error_set(struct parse_error *error, enum status st, size_t offset,
+                                          const char *reason)
+{
+	*error = (struct parse_error){st, offset, reason};
+	return st;
+}
+
 /* Return the human-readable message for a status code. The string is static and never NULL. */
 const char *status_text(enum status st);
 

@@ -37,13 +37,6 @@ static void finish_frame(struct buf *b, size_t start)
 		b->base[start + i] = (uint8_t)(rest >> (24 - 8 * i));
 }
 
-static void encode_bytes32(struct buf *b, const void *text, size_t len)
-{
-	assert(len <= UINT32_MAX);
-	buf_u32(b, (uint32_t)len);
-	buf_bytes(b, text, len);
-}
-
 void control_request_encode(struct buf *b, const char *command, const char *const *args,
                             size_t n_args)
 {
@@ -56,7 +49,7 @@ void control_request_encode(struct buf *b, const char *command, const char *cons
 	buf_text16(b, command);
 	buf_u16(b, (uint16_t)n_args);
 	for (size_t i = 0; i < n_args; i++)
-		encode_bytes32(b, args[i], strlen(args[i]));
+		buf_bytes32(b, args[i], strlen(args[i]));
 	finish_frame(b, start);
 }
 
@@ -68,8 +61,8 @@ void control_reply_encode(struct buf *b, const struct control_reply_frame *reply
 	buf_u8(b, CONTROL_VERSION);
 	buf_u8(b, CONTROL_REPLY);
 	buf_u8(b, (uint8_t)reply->exit_code);
-	encode_bytes32(b, reply->out, reply->out_len);
-	encode_bytes32(b, reply->err, reply->err_len);
+	buf_bytes32(b, reply->out, reply->out_len);
+	buf_bytes32(b, reply->err, reply->err_len);
 	finish_frame(b, start);
 }
 

@@ -7,7 +7,6 @@
 
 enum {
 	CONFIG_MESSAGE_MAX = 1024, /* buffer size of a loader's message, including the NUL */
-	CONFIG_LABEL_MAX = 128,    /* the same for the label of an entry */
 };
 
 /* Where problems are collected, and the defaults for those that are added. */

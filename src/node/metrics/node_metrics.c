@@ -13,20 +13,11 @@ static const struct cluster_status *sample_status(struct node *n)
 	return &n->sample.cluster;
 }
 
-static const struct member_status *find_member(const struct cluster_status *c, const char *name)
-{
-	for (size_t i = 0; i < c->n_members; i++) {
-		if (strcmp(c->members[i].name, name) == 0)
-			return &c->members[i];
-	}
-	return NULL;
-}
-
 /* Return the time since the last message from the named member, or 0 if that is unknown or the
  * member is this node. */
 static int64_t member_idle_us(const struct cluster_status *c, const char *name)
 {
-	const struct member_status *m = find_member(c, name);
+	const struct member_status *m = cluster_status_find(c, name);
 
 	return m == NULL || m->self || m->since_contact_us < 0 ? 0 : m->since_contact_us;
 }
@@ -74,7 +65,7 @@ static void on_state_change(struct node *n, const struct core_event *ev)
 static void on_member_change(struct node *n, const struct core_event *ev)
 {
 	const struct cluster_status *c = sample_status(n);
-	const struct member_status *m = find_member(c, ev->peer);
+	const struct member_status *m = cluster_status_find(c, ev->peer);
 
 	/* Non-members and removed members do not count as unreachable. */
 	if (m != NULL && m->member)

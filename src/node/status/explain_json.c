@@ -6,11 +6,6 @@
 
 static const char *const role_names[] = {"follower", "candidate", "leader"};
 
-static json_t *name_or_null(const char *s)
-{
-	return s[0] == '\0' ? json_null() : json_text(s);
-}
-
 static json_t *encode_duration_ms(int64_t us)
 {
 	return us < 0 ? json_null() : json_real((double)us / 1000.0);
@@ -41,8 +36,9 @@ static json_t *encode_inputs(const struct cluster_explanation *e)
 	    "{s:s, s:s, s:o, s:s, s:I, s:o, s:o, s:I, s:o, s:b, s:i, s:i, s:i, s:i, s:o, s:o}",
 	    "state", cluster_state_name(e->state), "cause", cause_text(e->cause)->name, "why",
 	    json_text(e->reason), "role", role_names[e->role], "term", (json_int_t)e->term,
-	    "leader", name_or_null(e->leader), "confirmed", name_or_null(e->confirmed_leader),
-	    "confirmed_term", (json_int_t)e->confirmed_term, "lease_left_ms",
+	    "leader", json_text_or_null(e->leader), "confirmed",
+	    json_text_or_null(e->confirmed_leader), "confirmed_term", (json_int_t)e->confirmed_term,
+	    "lease_left_ms",
 	    e->lease_left_us == INT64_MIN ? json_null()
 	                                  : json_real((double)e->lease_left_us / 1000.0),
 	    "muted", e->voting_suspended, "reachable", (int)e->reachable, "needed", (int)e->needed,

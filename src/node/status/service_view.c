@@ -215,8 +215,8 @@ static json_t *member_json(const struct member_view *m, int64_t now_us)
 	return json_pack("{s:o, s:o, s:o, s:O?, s:O?}", "name", json_text(m->name), "age_ms",
 	                 m->updated_us == 0 ? json_null()
 	                                    : json_integer((now_us - m->updated_us) / 1000),
-	                 "error", m->error[0] == '\0' ? json_null() : json_text(m->error),
-	                 "upstreams", m->upstreams, "failures", m->failures);
+	                 "error", json_text_or_null(m->error), "upstreams", m->upstreams,
+	                 "failures", m->failures);
 }
 
 json_t *service_view_poll(struct node *n, const struct cluster_status *cluster)

@@ -358,10 +358,10 @@ static json_t *drain_json(const struct status_extra *x)
 static json_t *upstream_config_json(const struct status_extra *x)
 {
 	const struct upstream_config_report *r = x->upstream_config;
-	json_t *config = json_pack(
-	    "{s:b, s:o, s:s?, s:o, s:{}}", "loaded", !r->unloaded, "revision",
-	    uint_json(x->revision), "digest", r->digest[0] == '\0' ? NULL : r->digest, "error",
-	    r->error[0] == '\0' ? json_null() : json_text(r->error), "tool_sets");
+	json_t *config =
+	    json_pack("{s:b, s:o, s:s?, s:o, s:{}}", "loaded", !r->unloaded, "revision",
+	              uint_json(x->revision), "digest", r->digest[0] == '\0' ? NULL : r->digest,
+	              "error", json_text_or_null(r->error), "tool_sets");
 
 	(void)json_object_update(config, x->catalog_status);
 	return config;
@@ -376,11 +376,10 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 	assert(c->n_members <= MEMBERS_MAX);
 	rest = json_pack(
 	    "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o}",
-	    "quorum", quorum_json(x, c), "change",
-	    c->change[0] == '\0' ? json_null() : json_text(c->change), "raft", raft_json(c, raft),
-	    "members", members_json(x, c, raft), "edges", edges_json(x, c), "disagreements",
-	    disagreements_json(c, raft), "alarms", alarms_json(x), "store", store_json(x),
-	    "software", ERLMCP_VERSION, "pid", (json_int_t)x->pid, "uptime_ms",
+	    "quorum", quorum_json(x, c), "change", json_text_or_null(c->change), "raft",
+	    raft_json(c, raft), "members", members_json(x, c, raft), "edges", edges_json(x, c),
+	    "disagreements", disagreements_json(c, raft), "alarms", alarms_json(x), "store",
+	    store_json(x), "software", ERLMCP_VERSION, "pid", (json_int_t)x->pid, "uptime_ms",
 	    (json_int_t)x->uptime_ms, "wall_ms", (json_int_t)x->wall_ms, "cluster_id",
 	    x->cluster_id == 0 ? json_null() : hex_json(x->cluster_id), "view",
 	    hex_json(c->view_hash), "audit", consistency_json(x->consistency), "sync",

@@ -85,14 +85,6 @@ void identity_encode(const struct identity *id, struct buf *b)
 		buf_u64(b, fnv64(FNV64_BASIS, b->base + start, b->len - start));
 }
 
-static enum status set_fault(struct parse_error *fault, enum status st, size_t at, const char *what)
-{
-	fault->st = st;
-	fault->offset = at;
-	fault->reason = what;
-	return st;
-}
-
 /* Validate the magic, version, length and checksum, and point *body at the body. */
 static enum status read_frame(const uint8_t *bytes, size_t len, struct cursor *body,
                               struct parse_error *fault)
@@ -105,21 +97,24 @@ static enum status read_frame(const uint8_t *bytes, size_t len, struct cursor *b
 	uint64_t expected;
 
 	if (cursor_bytes(&c, MAGIC_LEN, &at) != ST_OK || memcmp(at, magic, MAGIC_LEN) != 0)
-		return set_fault(fault, ST_CORRUPT, 0, "not an identity file");
+		return parse_error_set(fault, ST_CORRUPT, 0, "not an identity file");
 	if (cursor_u32(&c, &version) != ST_OK || version == 0)
-		return set_fault(fault, ST_CORRUPT, MAGIC_LEN, "no format version");
+		return parse_error_set(fault, ST_CORRUPT, MAGIC_LEN, "no format version");
 	if (version > FORMAT_VERSION)
-		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN, "written by a newer release");
+		return parse_error_set(fault, ST_UNSUPPORTED, MAGIC_LEN,
+		                       "written by a newer release");
 	if (cursor_u32(&c, &size) != ST_OK || c.left < CHECKSUM_LEN ||
 	    c.left - CHECKSUM_LEN != size)
-		return set_fault(fault, ST_CORRUPT, MAGIC_LEN + 4, "truncated or too long");
+		return parse_error_set(fault, ST_CORRUPT, MAGIC_LEN + 4, "truncated or too long");
 	sum = cursor_of(bytes + HEADER_LEN + size, CHECKSUM_LEN);
 	if (cursor_u64(&sum, &expected) != ST_OK ||
 	    expected != fnv64(FNV64_BASIS, bytes, HEADER_LEN + (size_t)size))
-		return set_fault(fault, ST_CORRUPT, HEADER_LEN + (size_t)size, "wrong checksum");
+		return parse_error_set(fault, ST_CORRUPT, HEADER_LEN + (size_t)size,
+		                       "wrong checksum");
 	if (version < FORMAT_VERSION)
-		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN,
-		                 "written by an older release with an incompatible state format");
+		return parse_error_set(
+		    fault, ST_UNSUPPORTED, MAGIC_LEN,
+		    "written by an older release with an incompatible state format");
 	*body = cursor_of(bytes + HEADER_LEN, size);
 	return ST_OK;
 }
@@ -180,13 +175,14 @@ enum status identity_decode(const uint8_t *bytes, size_t len, struct identity *r
 	if (st != ST_OK)
 		return st;
 	if (read_body(&body, &id) != ST_OK)
-		return set_fault(fault, ST_CORRUPT, len - CHECKSUM_LEN - body.left,
-		                 "invalid field value");
+		return parse_error_set(fault, ST_CORRUPT, len - CHECKSUM_LEN - body.left,
+		                       "invalid field value");
 	if (id.raft_id == 0 || (id.state == IDENTITY_EMPTY) != (id.cluster_id == 0) ||
 	    (id.state == IDENTITY_EMPTY && id.log_written))
-		return set_fault(fault, ST_CORRUPT, HEADER_LEN, "inconsistent identity fields");
+		return parse_error_set(fault, ST_CORRUPT, HEADER_LEN,
+		                       "inconsistent identity fields");
 	if (id.state != IDENTITY_EMPTY && id.promise_max_ms == 0)
-		return set_fault(fault, ST_CORRUPT, HEADER_LEN, "promise_max_ms is zero");
+		return parse_error_set(fault, ST_CORRUPT, HEADER_LEN, "promise_max_ms is zero");
 	*ret = id;
 	return ST_OK;
 }

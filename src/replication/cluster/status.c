@@ -192,3 +192,13 @@ void cluster_status(const struct cluster *c, const struct raft_view *raft, int64
 			fill_edge(c, now_us, order[i], order[j], &ret->edges[i][j]);
 	}
 }
+
+const struct member_status *cluster_status_find(const struct cluster_status *status,
+                                                const char *name)
+{
+	for (size_t i = 0; i < status->n_members; i++) {
+		if (strcmp(status->members[i].name, name) == 0)
+			return &status->members[i];
+	}
+	return NULL;
+}

@@ -485,8 +485,7 @@ enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *
 		buf_u32(&b->bytes, (uint32_t)BATCH_VERSION << 24);
 	}
 	old_len = b->bytes.len;
-	buf_u32(&b->bytes, (uint32_t)len);
-	buf_bytes(&b->bytes, bytes, len);
+	buf_bytes32(&b->bytes, bytes, len);
 	if (buf_status(&b->bytes) != ST_OK) {
 		st = buf_status(&b->bytes);
 		b->bytes.st = ST_OK;

@@ -123,7 +123,6 @@ struct fetch {
 	unsigned done;                  /* number of chunks loaded and stored */
 	uint64_t bytes_total;           /* size of all chunks */
 	uint64_t bytes_done;            /* size of the completed chunks */
-	uint64_t bytes_fetched;         /* bytes received over the network */
 	int64_t start_ms;
 	int64_t progress_ms;      /* time when data was last received or stored */
 	int64_t retry_timeout_ms; /* resend requests after this long without progress */

@@ -87,8 +87,7 @@ static void encode_snapshot(struct buf *b, const struct raft_install_snapshot *m
 		buf_text16(b, m->conf.servers[i].address);
 		buf_u8(b, (uint8_t)m->conf.servers[i].role);
 	}
-	buf_u32(b, (uint32_t)m->data.len);
-	buf_bytes(b, m->data.base, m->data.len);
+	buf_bytes32(b, m->data.base, m->data.len);
 }
 
 static void encode_timeout_now(struct buf *b, const struct raft_timeout_now *m)

@@ -295,21 +295,11 @@ static void advance_check(struct core *c, int64_t now_us)
 		finish_check(c, ST_OK);
 }
 
-static const struct member_status *find_member_status(const struct cluster_status *status,
-                                                      const char *name)
-{
-	for (size_t i = 0; i < status->n_members; i++) {
-		if (strcmp(status->members[i].name, name) == 0)
-			return &status->members[i];
-	}
-	return NULL;
-}
-
 static void request_report(struct core *c, const struct raft_member *member,
                            const struct cluster_status *status)
 {
 	struct consistency_check *check = c->consistency.check;
-	const struct member_status *m = find_member_status(status, member->name);
+	const struct member_status *m = cluster_status_find(status, member->name);
 	const bool self = member->id == c->view.self_id;
 	const struct consistency_message request = {.round = check->number, .index = check->index};
 	struct consistency_node *node;

@@ -117,15 +117,6 @@ enum status archive_write(struct store *s, const struct archive_header *source, 
 	return st == ST_NOT_FOUND ? buf_status(b) : st;
 }
 
-static enum status set_fault(struct parse_error *fault, enum status st, size_t offset,
-                             const char *message)
-{
-	fault->st = st;
-	fault->offset = offset;
-	fault->reason = message;
-	return st;
-}
-
 /* Validate the file header's magic, version, length and checksum. Sets *ret_len to its total
  * size. */
 static enum status verify_header(const uint8_t *bytes, size_t len, size_t *ret_len,
@@ -138,24 +129,26 @@ static enum status verify_header(const uint8_t *bytes, size_t len, size_t *ret_l
 	uint64_t checksum;
 
 	if (cursor_bytes(&c, MAGIC_LEN, &field) != ST_OK || memcmp(field, magic, MAGIC_LEN) != 0)
-		return set_fault(fault, ST_MALFORMED, 0, "not a backup file: bad magic number");
+		return parse_error_set(fault, ST_MALFORMED, 0,
+		                       "not a backup file: bad magic number");
 	if (cursor_u32(&c, &version) != ST_OK || cursor_u32(&c, &size) != ST_OK)
-		return set_fault(fault, ST_MALFORMED, len,
-		                 "the file is truncated within its header");
+		return parse_error_set(fault, ST_MALFORMED, len,
+		                       "the file is truncated within its header");
 	if (version > FORMAT_VERSION)
-		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN,
-		                 "unsupported backup format, written by a newer release");
+		return parse_error_set(fault, ST_UNSUPPORTED, MAGIC_LEN,
+		                       "unsupported backup format, written by a newer release");
 	if (version == 0 || size > ARCHIVE_HEADER_MAX)
-		return set_fault(fault, ST_MALFORMED, MAGIC_LEN,
-		                 "invalid header version or length");
+		return parse_error_set(fault, ST_MALFORMED, MAGIC_LEN,
+		                       "invalid header version or length");
 	if (version < FORMAT_VERSION)
-		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN,
-		                 "written by an older release with an incompatible state format");
+		return parse_error_set(
+		    fault, ST_UNSUPPORTED, MAGIC_LEN,
+		    "written by an older release with an incompatible state format");
 	if (cursor_bytes(&c, size, &field) != ST_OK || cursor_u64(&c, &checksum) != ST_OK)
-		return set_fault(fault, ST_MALFORMED, len,
-		                 "the file is truncated within its header");
+		return parse_error_set(fault, ST_MALFORMED, len,
+		                       "the file is truncated within its header");
 	if (checksum != chunk_checksum(bytes, FRAME_LEN + size))
-		return set_fault(fault, ST_MALFORMED, 0, "header checksum mismatch");
+		return parse_error_set(fault, ST_MALFORMED, 0, "header checksum mismatch");
 	*ret_len = FRAME_LEN + size + CHECKSUM_LEN;
 	return ST_OK;
 }
@@ -179,7 +172,8 @@ static enum status parse_header(const uint8_t *bytes, size_t len, struct archive
 	    cursor_u32(&c, &header.promise_max_ms) != ST_OK ||
 	    cursor_text16(&c, header.node, sizeof header.node) != ST_OK || c.left != 0 ||
 	    header.promise_max_ms == 0)
-		return set_fault(fault, ST_MALFORMED, FRAME_LEN, "invalid value in the header");
+		return parse_error_set(fault, ST_MALFORMED, FRAME_LEN,
+		                       "invalid value in the header");
 	header.created_ms = (int64_t)created;
 	*ret = header;
 	*ret_len = size;
@@ -195,21 +189,22 @@ static enum status parse_record(const uint8_t *bytes, size_t len, size_t offset,
 
 	if (cursor_u32(&c, &r.kind) != ST_OK || cursor_u32(&c, &r.chunk) != ST_OK ||
 	    cursor_u64(&c, &r.len) != ST_OK || cursor_u64(&c, &r.checksum) != ST_OK)
-		return set_fault(fault, ST_MALFORMED, len,
-		                 "the file is truncated: its end is missing");
+		return parse_error_set(fault, ST_MALFORMED, len,
+		                       "the file is truncated: its end is missing");
 	if (r.kind != RECORD_CHUNK && r.kind != RECORD_MANIFEST)
-		return set_fault(fault, ST_MALFORMED, offset,
-		                 "invalid record type: expected a chunk or the manifest");
+		return parse_error_set(fault, ST_MALFORMED, offset,
+		                       "invalid record type: expected a chunk or the manifest");
 	if (r.chunk >= SNAPSHOT_CHUNKS)
-		return set_fault(fault, ST_MALFORMED, offset + 4, "chunk number out of range");
+		return parse_error_set(fault, ST_MALFORMED, offset + 4,
+		                       "chunk number out of range");
 	if (r.len > c.left)
-		return set_fault(
+		return parse_error_set(
 		    fault, ST_MALFORMED, len,
 		    "the file is truncated, or the length of its last record is damaged");
 	r.bytes = c.at;
 	if (chunk_checksum(r.bytes, (size_t)r.len) != r.checksum)
-		return set_fault(fault, ST_MALFORMED, offset,
-		                 "record checksum mismatch: the file is damaged");
+		return parse_error_set(fault, ST_MALFORMED, offset,
+		                       "record checksum mismatch: the file is damaged");
 	*ret = r;
 	return ST_OK;
 }
@@ -233,9 +228,9 @@ static enum status find_manifest(const uint8_t *bytes, size_t len, size_t offset
 	if (st != ST_OK)
 		return st;
 	offset += ARCHIVE_RECORD_HEADER_LEN + (size_t)r.len;
-	return offset == len
-	           ? ST_OK
-	           : set_fault(fault, ST_MALFORMED, offset, "unexpected data after the manifest");
+	return offset == len ? ST_OK
+	                     : parse_error_set(fault, ST_MALFORMED, offset,
+	                                       "unexpected data after the manifest");
 }
 
 /* Pass all chunks to the loader. find_manifest() has already validated the records. */
@@ -267,10 +262,11 @@ static enum status restore_snapshot(const uint8_t *bytes, size_t len, size_t off
 	enum status st = snapshot_load_begin(m, store_max_version(s), &loader);
 
 	if (st == ST_UNSUPPORTED)
-		return set_fault(fault, st, offset,
-		                 "backup written by a newer release: restore it with that release");
+		return parse_error_set(
+		    fault, st, offset,
+		    "backup written by a newer release: restore it with that release");
 	if (st != ST_OK)
-		return set_fault(fault, st, offset, "out of memory");
+		return parse_error_set(fault, st, offset, "out of memory");
 	st = load_chunks(bytes, len, offset, loader, fault);
 	if (st != ST_OK) {
 		snapshot_load_abort(loader);
@@ -292,11 +288,11 @@ enum status archive_restore(const uint8_t *bytes, size_t len, struct store *s,
 		return st;
 	m = malloc(sizeof *m);
 	if (m == NULL)
-		return set_fault(fault, ST_NOMEM, 0, "out of memory");
+		return parse_error_set(fault, ST_NOMEM, 0, "out of memory");
 	st = find_manifest(bytes, len, offset, m, fault);
 	if (st == ST_OK && (m->index != header.index || m->digest != header.digest))
-		st = set_fault(fault, ST_MALFORMED, 0,
-		               "header and manifest describe different snapshots");
+		st = parse_error_set(fault, ST_MALFORMED, 0,
+		                     "header and manifest describe different snapshots");
 	if (st == ST_OK)
 		st = restore_snapshot(bytes, len, offset, m, s, fault);
 	free(m);

@@ -262,15 +262,6 @@ static enum status decode_id(struct cursor *c, struct command *cmd)
 	return ST_OK;
 }
 
-static enum status command_fault(struct parse_error *fault, enum status st, size_t at,
-                                 const char *message)
-{
-	fault->st = st;
-	fault->offset = at;
-	fault->reason = message;
-	return st;
-}
-
 enum status command_decode(const uint8_t *bytes, size_t len, struct command *ret,
                            struct parse_error *fault)
 {
@@ -282,26 +273,26 @@ enum status command_decode(const uint8_t *bytes, size_t len, struct command *ret
 
 	memset(&cmd, 0, sizeof cmd);
 	if (len > COMMAND_MAX)
-		return command_fault(fault, ST_MALFORMED, COMMAND_MAX, "command is too long");
+		return parse_error_set(fault, ST_MALFORMED, COMMAND_MAX, "command is too long");
 	if (cursor_u8(&c, &version) != ST_OK || cursor_u8(&c, &type) != ST_OK)
-		return command_fault(fault, ST_MALFORMED, 0, "missing command version or type");
+		return parse_error_set(fault, ST_MALFORMED, 0, "missing command version or type");
 	if (version != COMMAND_VERSION)
-		return command_fault(fault, ST_UNSUPPORTED, 0, "unknown command version");
+		return parse_error_set(fault, ST_UNSUPPORTED, 0, "unknown command version");
 	if (type >= COMMAND_TYPES || !layouts[type].known)
-		return command_fault(fault, ST_UNSUPPORTED, 1, "unknown command type");
+		return parse_error_set(fault, ST_UNSUPPORTED, 1, "unknown command type");
 	cmd.type = (enum command_type)type;
 	st = decode_header(&c, &cmd.head);
 	cmd.body = c;
 	if (st == ST_OK)
 		st = decode_id(&c, &cmd);
 	if (st != ST_OK)
-		return command_fault(fault, st, len - c.left, "bad command header");
+		return parse_error_set(fault, st, len - c.left, "bad command header");
 	st = decode_body(&c, &cmd);
 	if (st != ST_OK)
-		return command_fault(fault, st, len - c.left, "bad command body");
+		return parse_error_set(fault, st, len - c.left, "bad command body");
 	if (c.left != 0)
-		return command_fault(fault, ST_MALFORMED, len - c.left,
-		                     "trailing bytes after the command");
+		return parse_error_set(fault, ST_MALFORMED, len - c.left,
+		                       "trailing bytes after the command");
 	*ret = cmd;
 	return ST_OK;
 }

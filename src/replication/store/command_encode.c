@@ -51,23 +51,16 @@ static void encode_header_and_id(struct buf *b, enum command_type type,
 	buf_bytes(b, id->bytes, SESSION_ID_BYTES);
 }
 
-static void encode_string(struct buf *b, const uint8_t *text, size_t len)
-{
-	assert(len <= UINT32_MAX);
-	buf_u32(b, (uint32_t)len);
-	buf_bytes(b, text, len);
-}
-
 void command_create(struct buf *b, const struct command_header *h, const struct session_id *id,
                     const struct session_attrs *a)
 {
 	encode_header_and_id(b, COMMAND_CREATE, h, id);
 	buf_u64(b, a->owner);
 	buf_u64(b, a->ttl_ms);
-	encode_string(b, a->info, a->info_len);
-	encode_string(b, a->protocol, a->protocol_len);
-	encode_string(b, a->capabilities, a->capabilities_len);
-	encode_string(b, a->principal, a->principal_len);
+	buf_bytes32(b, a->info, a->info_len);
+	buf_bytes32(b, a->protocol, a->protocol_len);
+	buf_bytes32(b, a->capabilities, a->capabilities_len);
+	buf_bytes32(b, a->principal, a->principal_len);
 }
 
 static void encode_key(struct buf *b, const struct command_key *key)
@@ -85,7 +78,7 @@ void command_put(struct buf *b, const struct command_header *h, const struct ses
 {
 	encode_header_and_id(b, COMMAND_PUT, h, id);
 	encode_key(b, key);
-	encode_string(b, value, value_len);
+	buf_bytes32(b, value, value_len);
 }
 
 void command_unset(struct buf *b, const struct command_header *h, const struct session_id *id,
@@ -169,5 +162,5 @@ void command_fields(struct buf *b, const struct command_header *h, enum command_
 	for (i = 0; i < numbers; i++)
 		buf_u64(b, f->numbers[i]);
 	for (i = 0; i < strings; i++)
-		encode_string(b, f->strings[i].at, f->strings[i].len);
+		buf_bytes32(b, f->strings[i].at, f->strings[i].len);
 }

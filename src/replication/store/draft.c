@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "replication/store/blob.h"
 
@@ -96,11 +97,6 @@ void gather_buf_append(struct gather_buf *d, const struct gather_buf *src)
 	d->slice_bytes += src->slice_bytes;
 }
 
-static size_t min_size(size_t a, size_t b)
-{
-	return a < b ? a : b;
-}
-
 size_t gather_buf_read(const struct gather_buf *d, struct gather_buf_pos *p, uint8_t *dst,
                        size_t max)
 {
@@ -111,7 +107,7 @@ size_t gather_buf_read(const struct gather_buf *d, struct gather_buf_pos *p, uin
 		size_t len;
 
 		if (slice != NULL && slice->offset == p->buf_offset) {
-			len = min_size(max - copied, slice->len - p->slice_offset);
+			len = MIN(max - copied, slice->len - p->slice_offset);
 			memcpy(dst + copied, slice->start + p->slice_offset, len);
 			p->slice_offset += len;
 			if (p->slice_offset == slice->len) {
@@ -119,8 +115,8 @@ size_t gather_buf_read(const struct gather_buf *d, struct gather_buf_pos *p, uin
 				p->slice_offset = 0;
 			}
 		} else {
-			len = min_size(max - copied, (slice != NULL ? slice->offset : d->buf.len) -
-			                                 p->buf_offset);
+			len = MIN(max - copied,
+			          (slice != NULL ? slice->offset : d->buf.len) - p->buf_offset);
 			memcpy(dst + copied, d->buf.base + p->buf_offset, len);
 			p->buf_offset += len;
 		}

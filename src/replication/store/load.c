@@ -51,15 +51,6 @@ err_loader:
 	return st;
 }
 
-static enum status load_fault(struct parse_error *fault, enum status st, size_t at,
-                              const char *what)
-{
-	fault->st = st;
-	fault->offset = at;
-	fault->reason = what;
-	return st;
-}
-
 static uint64_t chunk_digest(const struct store *s, unsigned chunk)
 {
 	return chunk == 0 ? store_meta_digest(s) : s->buckets[chunk - 1].digest;
@@ -89,13 +80,13 @@ static enum status decode_and_verify_chunk(struct snapshot_loader *l, unsigned c
 	enum status st;
 
 	if (XXH3_64bits_digest(l->checksum) != info->checksum)
-		return load_fault(fault, ST_MALFORMED, 0, "wrong checksum");
+		return parse_error_set(fault, ST_MALFORMED, 0, "wrong checksum");
 	st = chunk_decode(l->store, chunk, &c, &l->reader);
 	if (st != ST_OK)
-		return load_fault(fault, st, len - c.left,
-		                  st == ST_NOMEM ? "out of memory" : "invalid chunk content");
+		return parse_error_set(fault, st, len - c.left,
+		                       st == ST_NOMEM ? "out of memory" : "invalid chunk content");
 	if (chunk_digest(l->store, chunk) != info->digest)
-		return load_fault(fault, ST_MALFORMED, 0, "wrong digest");
+		return parse_error_set(fault, ST_MALFORMED, 0, "wrong digest");
 	return ST_OK;
 }
 
@@ -112,7 +103,7 @@ static enum status load_step(struct snapshot_loader *l, unsigned chunk, const ui
 	if (st != ST_OK)
 		return st;
 	st = chunk_reader_step(&l->reader, SNAPSHOT_STEP_BYTES);
-	return st == ST_MALFORMED ? load_fault(fault, st, 0, "blob checksum mismatch") : st;
+	return st == ST_MALFORMED ? parse_error_set(fault, st, 0, "blob checksum mismatch") : st;
 }
 
 enum status snapshot_load_step(struct snapshot_loader *l, unsigned chunk, const uint8_t *bytes,
@@ -122,11 +113,11 @@ enum status snapshot_load_step(struct snapshot_loader *l, unsigned chunk, const 
 	enum status st;
 
 	if (chunk >= SNAPSHOT_CHUNKS || l->loaded[chunk])
-		return load_fault(fault, ST_MALFORMED, 0, "unexpected or duplicate chunk");
+		return parse_error_set(fault, ST_MALFORMED, 0, "unexpected or duplicate chunk");
 	info = &l->manifest.chunks[chunk];
 	if (len != info->len)
-		return load_fault(fault, ST_MALFORMED, len < info->len ? len : info->len,
-		                  "chunk length differs from manifest");
+		return parse_error_set(fault, ST_MALFORMED, len < info->len ? len : info->len,
+		                       "chunk length differs from manifest");
 	st = load_step(l, chunk, bytes, len, fault);
 	if (st == ST_BUSY)
 		return st;
@@ -155,11 +146,11 @@ enum status snapshot_load_chunk(struct snapshot_loader *l, unsigned chunk, const
 static enum status verify_loaded_store(const struct snapshot_loader *l, struct parse_error *fault)
 {
 	if (l->missing > 0)
-		return load_fault(fault, ST_MALFORMED, 0, "chunks are missing");
+		return parse_error_set(fault, ST_MALFORMED, 0, "chunks are missing");
 	if (l->store->version != l->manifest.state_version)
-		return load_fault(fault, ST_MALFORMED, 0, "state version mismatch");
+		return parse_error_set(fault, ST_MALFORMED, 0, "state version mismatch");
 	if (store_digest(l->store) != l->manifest.digest)
-		return load_fault(fault, ST_MALFORMED, 0, "store digest mismatch");
+		return parse_error_set(fault, ST_MALFORMED, 0, "store digest mismatch");
 	return ST_OK;
 }
 
@@ -170,7 +161,7 @@ enum status snapshot_load_finish(struct snapshot_loader *l, struct store *s,
 	unsigned i;
 
 	if (st == ST_OK && expendable_rebuild(l->store) != ST_OK)
-		st = load_fault(fault, ST_NOMEM, 0, "out of memory");
+		st = parse_error_set(fault, ST_NOMEM, 0, "out of memory");
 	if (st != ST_OK) {
 		snapshot_load_abort(l);
 		return st;

@@ -49,15 +49,6 @@ void manifest_encode(const struct manifest *m, struct buf *b)
 		buf_u64(b, XXH64(b->base + start, b->len - start, 0));
 }
 
-static enum status manifest_fault(struct parse_error *fault, enum status st, size_t at,
-                                  const char *what)
-{
-	fault->st = st;
-	fault->offset = at;
-	fault->reason = what;
-	return st;
-}
-
 /* Decode one chunk descriptor. Descriptors are in ascending order and omit empty buckets; *next is
  * the lowest chunk number allowed. */
 static enum status decode_chunk_info(struct cursor *c, struct manifest *m, unsigned *next)
@@ -86,14 +77,14 @@ static enum status verify_framing(const uint8_t *bytes, size_t len, struct parse
 
 	if (len < MANIFEST_FRAMING_LEN || cursor_u32(&c, &magic) != ST_OK ||
 	    cursor_u16(&c, &version) != ST_OK)
-		return manifest_fault(fault, ST_MALFORMED, 0, "too short for a manifest");
+		return parse_error_set(fault, ST_MALFORMED, 0, "too short for a manifest");
 	if (magic != MANIFEST_MAGIC)
-		return manifest_fault(fault, ST_MALFORMED, 0, "not a manifest");
+		return parse_error_set(fault, ST_MALFORMED, 0, "not a manifest");
 	if (version != MANIFEST_VERSION)
-		return manifest_fault(fault, ST_UNSUPPORTED, 4, "unknown manifest version");
+		return parse_error_set(fault, ST_UNSUPPORTED, 4, "unknown manifest version");
 	c = cursor_of(bytes + len - 8, 8);
 	if (cursor_u64(&c, &checksum) != ST_OK || checksum != XXH64(bytes, len - 8, 0))
-		return manifest_fault(fault, ST_MALFORMED, len - 8, "wrong checksum");
+		return parse_error_set(fault, ST_MALFORMED, len - 8, "wrong checksum");
 	return ST_OK;
 }
 
@@ -137,16 +128,16 @@ enum status manifest_decode(const uint8_t *bytes, size_t len, struct manifest *r
 	if (cursor_u32(&c, &m.state_version) != ST_OK || cursor_u64(&c, &m.index) != ST_OK ||
 	    cursor_u64(&c, &m.digest) != ST_OK || cursor_u32(&c, &chunks) != ST_OK || chunks == 0 ||
 	    chunks > SNAPSHOT_CHUNKS)
-		return manifest_fault(fault, ST_MALFORMED, 6, "invalid manifest header");
+		return parse_error_set(fault, ST_MALFORMED, 6, "invalid manifest header");
 	memset(m.chunks, 0, sizeof m.chunks);
 	for (i = 0; i < chunks; i++) {
 		if (decode_chunk_info(&c, &m, &next) != ST_OK)
-			return manifest_fault(fault, ST_MALFORMED, len - 8 - c.left,
-			                      "invalid chunk descriptor");
+			return parse_error_set(fault, ST_MALFORMED, len - 8 - c.left,
+			                       "invalid chunk descriptor");
 	}
 	if (c.left != 0 || m.chunks[0].len == 0)
-		return manifest_fault(fault, ST_MALFORMED, len - 8 - c.left,
-		                      "trailing data or missing chunk 0");
+		return parse_error_set(fault, ST_MALFORMED, len - 8 - c.left,
+		                       "trailing data or missing chunk 0");
 	*ret = m;
 	return ST_OK;
 }

@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "mcp/protocol.h"
 
@@ -46,25 +45,12 @@ struct call_context call_context_get(const json_t *request)
 	};
 }
 
-/* Clients can make up other methods, which must not appear in a bug report. */
-static const char *constant_method_name(const char *method)
-{
-	static const char *const known[] = {"tools/call", "prompts/get", "resources/read",
-	                                    "completion/complete", "skills/get"};
-
-	for (size_t i = 0; method != NULL && i < ARRAY_LEN(known); i++) {
-		if (strcmp(method, known[i]) == 0)
-			return known[i];
-	}
-	return NULL;
-}
-
 struct input_source call_context_source(const struct call_context *context, const char *method)
 {
 	return (struct input_source){.user = context->caller.identity.user,
 	                             .address = context->address,
 	                             .request_id = context->request_id,
-	                             .method = constant_method_name(method)};
+	                             .method = mcp_known_call_method(method, NULL)};
 }
 
 struct input_source call_request_source(const json_t *request)

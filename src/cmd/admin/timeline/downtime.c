@@ -1,6 +1,7 @@
 #include "cmd/admin/timeline/downtime.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "cmd/admin/timeline/incident.h"
 
@@ -13,11 +14,6 @@ struct downtime_scan {
 	int64_t down_since_us;    /* NEVER while the node serves */
 	int64_t lost_since_us; /* when a peer lost contact after the node's last event, or NEVER */
 };
-
-static int64_t earlier(int64_t a_us, int64_t b_us)
-{
-	return a_us < b_us ? a_us : b_us;
-}
 
 static bool is_serving(const char *state)
 {
@@ -44,19 +40,19 @@ static void scan_own_event(struct downtime_scan *scan, const struct incident_eve
 		scan->down_since_us = INT64_MIN;
 	/* A process that is killed records nothing, so rely on its peers. */
 	if (incident_event_is(e, "start"))
-		scan->down_since_us = earlier(scan->down_since_us, scan->lost_since_us);
+		scan->down_since_us = MIN(scan->down_since_us, scan->lost_since_us);
 	scan->lost_since_us = NEVER;
 
 	if (incident_event_is(e, "paused")) {
 		const int64_t paused_us = e->at_us - incident_event_int(e, "span_us");
 
-		count_period(scan, earlier(scan->down_since_us, paused_us), e->at_us);
+		count_period(scan, MIN(scan->down_since_us, paused_us), e->at_us);
 	} else if (state && is_serving(incident_event_str(e, "to"))) {
 		count_period(scan, scan->down_since_us, e->at_us);
 		scan->down_since_us = NEVER;
 	} else if (state || incident_event_is(e, "start") || incident_event_is(e, "stop") ||
 	           incident_event_is(e, "crash")) {
-		scan->down_since_us = earlier(scan->down_since_us, e->at_us);
+		scan->down_since_us = MIN(scan->down_since_us, e->at_us);
 	}
 }
 
@@ -91,10 +87,10 @@ struct downtime downtime_of_node(const struct incident *s, size_t node)
 		         strcmp(incident_event_str(e, "peer"), s->nodes[node].name) == 0)
 			scan.lost_since_us = incident_event_int(e, "up") != 0
 			                         ? NEVER
-			                         : earlier(scan.lost_since_us, e->at_us);
+			                         : MIN(scan.lost_since_us, e->at_us);
 	}
 	if (s->nodes[node].source != INCIDENT_LIVE)
-		scan.down_since_us = earlier(scan.down_since_us, scan.lost_since_us);
+		scan.down_since_us = MIN(scan.down_since_us, scan.lost_since_us);
 	count_period(&scan, scan.down_since_us, timeline_end_us(s));
 	return (struct downtime){scan.total_us, scan.down_since_us != NEVER};
 }

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 #include <uv.h>
 
@@ -717,11 +718,6 @@ static void on_listener_closed(void *arg)
 	handle_closed(arg);
 }
 
-static unsigned min_unsigned(unsigned a, unsigned b)
-{
-	return a < b ? a : b;
-}
-
 /* Create a server on the listening socket fd. Takes ownership of fd on success. */
 static enum status server_create(struct uv_loop_s *loop, int fd,
                                  const struct http_server_config *config,
@@ -743,9 +739,8 @@ static enum status server_create(struct uv_loop_s *loop, int fd,
 	s->loop = loop;
 	s->config = *config;
 	s->max_slots = max_slots;
-	s->max_protected =
-	    max_slots - min_unsigned(max_slots / EVICTABLE_DIVISOR, HTTP_EVICTABLE_SLOTS);
-	s->max_protected = min_unsigned(s->max_protected, config->max_connections);
+	s->max_protected = max_slots - MIN(max_slots / EVICTABLE_DIVISOR, HTTP_EVICTABLE_SLOTS);
+	s->max_protected = MIN(s->max_protected, config->max_connections);
 	budget_init(&s->buffers,
 	            config->buffer_bytes_max > 0 ? config->buffer_bytes_max : HTTP_BUFFERED_MAX);
 	queue_init(&s->ready);

@@ -44,7 +44,7 @@ static json_t *encode_cell(const struct usage_sum *sum, size_t column)
 	                                    [DENIED] = sum->denied};
 
 	if (column < USAGE_KEYS)
-		return sum->names[column][0] == '\0' ? json_null() : json_text(sum->names[column]);
+		return json_text_or_null(sum->names[column]);
 	if (column == LAST_USE)
 		return encode_time(sum->last_use_ms);
 	return json_integer(counts[column]);
