@@ -39,7 +39,9 @@ CALM_S = 2
 CALM_MAX_S = 20
 CALM_STALL_S = 0.15
 # Long enough that a stall of 1.5 s on a busy machine is not mistaken for a partition.
+# The heartbeats slow down by the same factor, which halves the CPU time of a waiting cluster.
 RELAXED_TIMEOUTS = {
+    "ERLMCP_HEARTBEAT_MS": "75",
     "ERLMCP_DETECTION_MS": "3000",
     "ERLMCP_ELECTION_MS": "3000",
     "ERLMCP_PEER_IDLE_TIMEOUT_MS": "6000",
