@@ -5,7 +5,11 @@ import re
 from target import output_of
 
 PROGRAMS = ("erlmcp", "erlmcp-admin", "epmd", "erl")
-STACK_OPTIONS = {"-fstack-protector-strong", "-fstack-clash-protection"}
+STACK_OPTIONS = {
+    "-fstack-protector-strong",
+    "-fstack-clash-protection",
+    "-ftrivial-auto-var-init=zero",
+}
 CONTROL_FLOW_OPTIONS = {"X86-64": "-fcf-protection=full", "AArch64": "-mbranch-protection=standard"}
 
 

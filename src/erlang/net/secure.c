@@ -133,7 +133,7 @@ static void fail_stream(struct net_conn *c, enum status st)
 /* Deliver all complete records of the stream's input. */
 static void decrypt_input(struct net_conn *c)
 {
-	uint8_t plain[TLS_RECORD_MAX];
+	[[gnu::uninitialized]] uint8_t plain[TLS_RECORD_MAX]; /* too large to clear each time */
 	enum status st = ST_OK;
 	size_t len;
 
