@@ -14,7 +14,7 @@ import json
 import os
 import sys
 
-from stdio_loop import RESPONSE, handshake, send, serve, text, tool
+from stdio_loop import NOT_FOUND, RESPONSE, handshake, send, serve, text, tool
 
 TOOLS = [tool(name, read_only=True) for name in ("echo", "block", "ask", "ask_pid")]
 
@@ -61,6 +61,7 @@ if len(sys.argv) > 1:
 else:
     serve(
         {
+            "server/discover": NOT_FOUND,  # silence would delay each start by five seconds
             "initialize": handshake("failover"),
             "tools/list": {"tools": TOOLS},
             "tools/call": call,

@@ -9,7 +9,7 @@ tool error or, if that is "error", the name is the message of a JSON-RPC error.
 import os
 import time
 
-from stdio_loop import Error, handshake, send, serve, text, threaded, tool
+from stdio_loop import NOT_FOUND, Error, handshake, send, serve, text, threaded, tool
 
 LAB = os.environ["LAB"]
 
@@ -37,6 +37,7 @@ def call(request, name, size=0, gate=None, progress=False, fail=None, **_):
 
 
 METHODS = {
+    "server/discover": NOT_FOUND,  # silence would delay each start by five seconds
     "initialize": handshake("forwarding"),
     "tools/list": {"tools": [tool("read", read_only=True), tool("write", read_only=False)]},
     "tools/call": threaded(lambda request: call(request, **request.arguments)),
