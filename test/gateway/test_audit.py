@@ -330,12 +330,13 @@ def test_blocked_log_passes_writes_on(state):
         lab.serve("upstream")
         clients = [lab.client(), lab.client()]
         os.close(reader)
-        assert text_of(call(clients[0], "read", OWNER, name="read")[1]) == "READ"
-        wait_until(
-            lambda: any(alarm["word"] == "audit_log" for alarm in blocked.status()["alarms"]),
-            30,
-            "the alarm for a FIFO without a reader",
-        )
+
+        def alarms_after_a_read():
+            """Another node runs and records the read while this one's instance is starting."""
+            assert text_of(call(clients[0], "read", OWNER, name="read")[1]) == "READ"
+            return any(alarm["word"] == "audit_log" for alarm in blocked.status()["alarms"])
+
+        wait_until(alarms_after_a_read, 30, "the alarm for a FIFO without a reader", 0.5)
         clients.append(RoamingClient(lab))
         for number, (client, node) in enumerate(zip(clients, (OWNER, ENTRY, OWNER))):
             name = f"write{number}"
