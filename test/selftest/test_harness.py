@@ -196,12 +196,27 @@ def test_has_no_fixture(missing): pass
 """
     )
     assert lines[-1] == "1 passed, 2 failed, 1 skipped", output
-    assert lines[1:3] == [
+    assert lines[3:5] == [
         "retried: part, program: step: late",
         "skipped: part, program: test_skips: no tool",
     ]
-    assert "test_fails: test_case.py:4: assert 1 == 2" in lines[3]
+    assert "test_fails: test_case.py:4: assert 1 == 2" in lines[5]
     assert run_pytest("import missing_module")[1][-1] == "0 passed, 1 failed"
+
+
+def test_cpu_time(summarize):
+    """the summary has the CPU time of a test's children, and a test keeps its exit code"""
+    script = "import time\nwhile time.process_time() < 1: pass"
+    done = subprocess.run(
+        [f"{TOP}/tools/timed.sh", "sh", "-c", '"$@"; exit 3', "sh", sys.executable, "-c", script],
+        stderr=subprocess.PIPE,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 3
+    lines = summarize("the cause\n" + done.stderr, "FAIL")[1]
+    assert lines[0] == "part:     1 s of CPU time  part"
+    assert lines[3].endswith("fail: the cause")
 
 
 MARKED_CASES = """
