@@ -84,7 +84,7 @@ def make_leader(lab, node):
     wait_ready(*lab.nodes)
 
 
-@pytest.mark.parametrize("n_nodes", [3, 5])
+@pytest.mark.parametrize("n_nodes", [3, pytest.param(5, marks=pytest.mark.thorough)])
 @pytest.mark.parametrize("one_remote", [False, True])
 def test_every_member_serves(n_nodes, one_remote):
     with distant_cluster(n_nodes, one_remote=one_remote) as lab:

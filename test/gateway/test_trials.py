@@ -88,6 +88,7 @@ def load(users, tool):
 
 @pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
 @pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
+@pytest.mark.thorough
 def test_package_versions_under_load():
     """a mistyped version fails the change and no call, and a correct one is installed once, before it serves"""
     with NpmRegistry() as registry, Gateway(3).with_secrets_key() as lab:
