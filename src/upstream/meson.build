@@ -1,7 +1,7 @@
 # Upstream MCP servers: configuration, instances and transports.
 upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c', 'provider.c', 'reload.c',
   'stats.c', 'upstream.c',
-  'withdrawal.c', 'auth/credentials.c', 'auth/secrets.c', 'catalog/catalog.c',
+  'packs.c', 'withdrawal.c', 'auth/credentials.c', 'auth/secrets.c', 'catalog/catalog.c',
   'catalog/client_limits.c', 'catalog/instructions.c', 'catalog/list_notes.c', 'catalog/stamps.c',
   'catalog/conflicts.c', 'catalog/entries.c', 'catalog/links.c', 'catalog/overrides.c',
   'config/config.c', 'config/entry.c', 'config/file.c', 'config/forward_headers.c', 'config/http.c',

@@ -21,6 +21,7 @@ struct http_pool;
 struct mismatch;
 struct output_history;
 struct output_log;
+struct pack_store;
 struct package;
 struct package_set;
 struct pool_account;
@@ -76,7 +77,8 @@ struct upstream_set {
 	struct confinement *confinement;
 	struct package_set *packages;
 	struct output_log *output;
-	struct http_pool *http; /* NULL until first needed */
+	struct http_pool *http;   /* NULL until first needed */
+	struct pack_store *packs; /* likewise */
 };
 
 /* Whether a "shared" stdio upstream needs a companion (upstream/instance/companion.h). */

@@ -153,6 +153,13 @@ int64_t home_entry_recent_removal(const char *entry)
 	return removal_ms > (int64_t)time(NULL) * 1000 - HOME_REMOVAL_KNOWN_MS ? removal_ms : 0;
 }
 
+bool home_entry_is_temporary(const char *entry)
+{
+	char path[PATH_MAX];
+
+	return access(join(entry, HOME_TEMPORARY_MARKER, path), F_OK) == 0;
+}
+
 bool home_entry_is_over_quota(const char *entry)
 {
 	struct stat st;
@@ -184,7 +191,7 @@ struct walk {
 	char path[DEPTH_MAX * (NAME_MAX + 1) + 1]; /* of the current file, relative to the home */
 };
 
-static bool is_cache(const char *path)
+bool home_path_is_cache(const char *path)
 {
 	for (size_t i = 0; i < CACHES; i++) {
 		if (strcmp(path, caches[i]) == 0)
@@ -256,7 +263,7 @@ static int step(struct walk *walk, const struct stat *home)
 	}
 	(void)snprintf(walk->path + len, sizeof walk->path - len, "%s%s", len == 0 ? "" : "/",
 	               item->d_name);
-	if (!is_cache(walk->path) && visit(walk, dirfd(stream), item->d_name, &st))
+	if (!home_path_is_cache(walk->path) && visit(walk, dirfd(stream), item->d_name, &st))
 		note_file(walk, &st);
 	return 0;
 }

@@ -30,6 +30,11 @@
 #define HOME_FACT_SERVER "server"
 #define HOME_FACT_USER   "user"
 
+/* A directory in each entry, without which the sweep leaves it alone. */
+#define HOME_MARKER ".erlmcp-home"
+/* One in those that expire as soon as they are unused. */
+#define HOME_TEMPORARY_MARKER ".temporary"
+
 /* How the name of a discarded entry begins. */
 #define HOME_DISCARDED_PREFIX "removed-"
 /* How the name of a withheld entry begins. It remains an ID for `erlmcp-admin home`. */
@@ -83,6 +88,9 @@ bool home_entry_predates(const char *entry, int64_t removal_ms);
  * the cluster does not know of that removal, it does not know the entry's user either. */
 int64_t home_entry_recent_removal(const char *entry);
 
+/* Return whether the entry has the HOME_TEMPORARY_MARKER. */
+bool home_entry_is_temporary(const char *entry);
+
 /* Return whether no process may start in the entry, because its owner is over the disk quota. */
 bool home_entry_is_over_quota(const char *entry);
 /* Change that. It is kept in the entry's mode, so it works on a full disk. */
@@ -105,6 +113,9 @@ int home_entry_rank(const char *entry, int64_t *ret);
  * Such ranks follow those by time, so an earlier choice holds. A node of 0.11.0 would therefore
  * always win: call this only once there can be none. Returns 0 or an errno value. */
 int home_entry_rank_by_size(const char *entry);
+
+/* Return whether a path, relative to "home", is that of a cache. */
+bool home_path_is_cache(const char *path);
 
 /* Delete the contents of "tmp" and of the caches in "home", as far as possible. */
 void home_entry_clear_caches(const char *entry);

@@ -22,6 +22,7 @@
 #define UPSTREAM_SANDBOX_PACK_FILE_H
 
 #include <limits.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "upstream/sandbox/home_entry.h"
@@ -34,6 +35,9 @@
 
 /* The largest archive. */
 #define PACK_BYTES_MAX ((uint64_t)4 << 30)
+
+/* The cause of a failure after pack_find_room(). */
+#define PACK_NO_ROOM_REASON "the disk of upstream_home_dir has too little room"
 
 enum {
 	PACK_HEADER_BYTES = 2048,
@@ -70,6 +74,7 @@ struct pack_info {
 	char owner[HOME_OWNER_SIZE];
 	int64_t removal_ms; /* HOME_FACT_REMOVAL, or else the entry's creation time; see below */
 	bool has_removal;   /* false in that second case; pack_info_predates() handles both */
+	int64_t rank;       /* home_entry_rank() */
 
 	/* Where it was packed. The entry has another name on a node with another SANDBOX_ORIGIN. */
 	char node[HOME_NODE_SIZE];
@@ -86,6 +91,15 @@ struct pack_info {
 
 /* Return whether text has the form of a pack's name, and so is safe in a path. */
 bool pack_name_is_valid(const char *text);
+
+/* Return whether text has the form of the name of an entry that has not been discarded. */
+bool pack_entry_is_valid(const char *text);
+
+/* Copy text to ret, replacing control characters, and cutting it off between two characters. */
+void pack_copy_text(const char *text, char *ret, size_t size);
+
+/* Set info->source from its disk, entry and removal time. */
+void pack_info_set_source(struct pack_info *info);
 
 /* Set info->name from its source, time and digest. */
 void pack_info_set_name(struct pack_info *info);
@@ -107,6 +121,17 @@ int pack_file_read_info(int fd, struct pack_info *ret);
 /* Likewise, but also read the whole file, and return EBADMSG unless it has its digest. */
 int pack_file_verify(int fd, struct pack_info *ret);
 
+/* Write to a file at an offset. Every few MiB are synced, so that the Raft log never waits behind
+ * a whole pack. Returns 0 or an errno value. */
+int pack_file_write(int fd, const void *bytes, size_t len, uint64_t offset);
+
+/* Write the path of a name in the PACK_DIRECTORY of the upstream_home_dir homes, and return ret. It
+ * is "" if the path is too long. */
+char *pack_path(const char *homes, const char *name, char ret[PATH_MAX]);
+
+/* Make a directory's entries durable. Returns 0 or an errno value. */
+int pack_sync_directory(const char *path);
+
 /* Call fn for each pack in a directory, which need not exist, in no order. If error is not 0, the
  * header is unreadable or belongs to another name, and only info->name is set. Returns 0, or an
  * errno value if the list is incomplete. */
@@ -120,6 +145,16 @@ int pack_draft_prepare(const char *homes, const char *name, char ret[PATH_MAX]);
 /* Verify the file at such a path, sync it, and durably give it the name that its header implies.
  * Other packs stay. Returns 0, or an errno value after deleting the draft. */
 int pack_draft_adopt(const char *homes, const char *draft, struct pack_info *ret);
+
+/* Likewise for a draft that is open at fd, and has an archive but no header yet. Completes *info.
+ */
+int pack_draft_seal(const char *homes, const char *draft, int fd, struct pack_info *info);
+
+/* Delete a draft, which may be a directory, as far as possible. */
+void pack_draft_delete(const char *draft);
+
+/* Delete the drafts that have expired. */
+void pack_drafts_expire(const char *homes);
 
 /* Return how many bytes can be written at path without taking the room of the Raft log or the disk
  * monitor's reserve, of either space or inodes. Returns 0 on any error. */

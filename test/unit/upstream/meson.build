@@ -17,3 +17,11 @@ test('home_entry', executable('test_home_entry', 'sandbox/test_home_entry.c',
 test('deletion', executable('test_deletion', 'sandbox/test_deletion.c', dependencies: [sandbox_dep, cmocka_dep],
   include_directories: [src_inc, test_inc], link_args: '-Wl,--wrap=unlinkat'),
   suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
+# The sandbox lets tar read only the system's libraries, which need not include a sanitizer's.
+nosy_tar = executable('nosy_tar', 'nosy_tar.c', override_options: ['b_sanitize=none', 'b_coverage=false'])
+packs_exe = executable('test_packs', 'test_packs.c', dependencies: [upstream_dep, cmocka_dep],
+  include_directories: [src_inc, test_inc], link_args: '-Wl,--wrap=disk_monitor_find_room')
+foreach name, tar : {'packs': '/bin/tar', 'packs_with_busybox': '/bin/busybox'}
+  test(name, packs_exe, suite: ['unit', 'upstream'], protocol: 'tap', depends: nosy_tar, timeout: 120,
+    env: ['CMOCKA_MESSAGE_OUTPUT=TAP', 'TEST_TAR=' + tar, 'NOSY_TAR=' + nosy_tar.full_path()])
+endforeach
