@@ -25,29 +25,28 @@ struct home_name {
 	char server[HOME_SERVER_SIZE];
 };
 
-/* An entry that has files, of a user or of a "shared" or "cluster" server. */
+/* An entry that has files, of a user or of a "cluster" server. */
 struct home_entry {
-	char id[HOME_ENTRY_ID_SIZE]; /* its name in the directory; "" until it has been listed */
+	char id[HOME_ENTRY_ID_SIZE]; /* its name in the directory */
 	struct home_name name;       /* the server is "" if only 0.10.0 has used the entry */
 	char user[HOME_USER_SIZE];   /* possibly cut off, or "" */
 	int64_t rank;                /* see home_entry_rank(); never 0 */
 	int64_t removal_ms; /* its HOME_FACT_REMOVAL, or else the Unix time of its creation */
 	bool has_removal;   /* it has that fact */
-	bool is_renamed;    /* by HOME_JOB_SET_ASIDE, so no server uses it */
+	bool is_renamed;    /* set aside or withheld, so no server uses it */
 	int64_t bytes;      /* of its files if the rank is negative and they were measured */
 };
 
 enum home_job_type {
-	/* List the entries that are neither discarded nor withheld, and find the disk's ID. */
+	/* List the entries that are not discarded, and find the disk's ID. */
 	HOME_JOB_LIST,
-	/* Rename an entry, so that its files are kept but no server starts in it. */
+	/* Rename an entry, so that its files are kept but no server starts in it. Unless the rank
+	 * is 0, the entry must have it. */
 	HOME_JOB_SET_ASIDE,
 	/* Give the entry with the ID `other` the name of this one, which must not exist. */
 	HOME_JOB_BRING_BACK,
-	/* Give an entry that has just been unpacked a rank, and note that it is unchanged. */
+	/* Give an entry that has just been unpacked a rank. */
 	HOME_JOB_STAMP,
-	/* Find out whether the files of an entry have changed since then. */
-	HOME_JOB_COMPARE,
 	/* Have the next sweep delete an entry, if it has this rank. */
 	HOME_JOB_DISCARD,
 };
@@ -58,12 +57,12 @@ struct home_job {
 	char id[HOME_ENTRY_ID_SIZE];    /* of the entry */
 	char other[HOME_ENTRY_ID_SIZE]; /* also a result: the new ID after HOME_JOB_SET_ASIDE */
 	int64_t rank;
-	bool measures; /* HOME_JOB_LIST: set home_entry.bytes */
+	bool measures; /* HOME_JOB_LIST: the node's first, which sets home_entry.bytes */
 	void (*done)(struct home_job *job);
+	void *arg;
 
-	int error; /* 0 or an errno value, which is ENOENT if there is no such entry */
-	bool has_changed;
-	uint64_t disk;              /* never 0; it is created if the directory has none */
+	int error;     /* 0 or an errno value, which is ENOENT if there is no such entry */
+	uint64_t disk; /* never 0; it is created if the directory has none */
 	struct home_entry *entries; /* the caller frees them with free() */
 	size_t n_entries;
 };

@@ -28,7 +28,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'process/cgroup_tree.c', 'process/container.c',
   'config/needs.c', 'repair.c', 'config/registries.c', 'diagnostics/advice.c',
   'config/grants.c', 'process/disk_quota.c', 'transport/http.c', 'transport/stdio.c',
-  'homes.c', 'process/homes.c', 'transport/signed_headers.c', 'signed_identity.c')
+  'home_disk.c', 'homes.c', 'process/homes.c', 'transport/signed_headers.c', 'signed_identity.c')
 upstream_deps = [base_dep, identity_dep, oauth_client_dep, os_dep, http_io_dep, metrics_dep, mcp_dep, mcp_client_dep, provider_dep,
   sandbox_dep, upstream_oauth_dep, vault_dep, crypto_dep]
 upstream_lib = static_library('erlmcp_upstream', upstream_src, dependencies: upstream_deps,

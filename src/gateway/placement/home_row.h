@@ -3,7 +3,9 @@
  *
  *   homes           OWNER/SERVER       struct home_row
  *   home_members    NAME               struct home_member
- *   home_deletions  OWNER/SERVER/RANK  struct home_deletion */
+ *   home_deletions  OWNER/SERVER/RANK  struct home_deletion
+ *
+ * A deletion without a server deletes nothing; see home_table_record_lost_removal(). */
 #ifndef GATEWAY_PLACEMENT_HOME_ROW_H
 #define GATEWAY_PLACEMENT_HOME_ROW_H
 
@@ -12,6 +14,7 @@
 #include "lib/base/buf.h"
 #include "replication/table/table.h"
 #include "upstream/home_disk.h"
+#include "upstream/provider/home_status.h"
 
 /* Sizes of keys, including the NUL. */
 enum {
@@ -23,14 +26,6 @@ enum {
 struct home_place {
 	uint32_t member; /* a home_member_id() */
 	uint64_t disk;
-};
-
-/* What has happened to a home. The values are stored. */
-enum home_loss {
-	HOME_LOSS_NONE,
-	HOME_LOSS_RESTORED, /* it comes from a pack that was made at loss_ms */
-	HOME_LOSS_TOTAL,    /* its files were found to be lost at loss_ms */
-	HOME_LOSS_UNDONE,   /* the model was told of one of those, and then the original returned */
 };
 
 /* One user's files for one server, or those of a "cluster" server. */
@@ -85,8 +80,13 @@ struct home_deletion {
 /* Return the number by which rows refer to the member with this name. It is never 0. */
 uint32_t home_member_id(const char *name);
 
+/* Return whether two names are the same. */
+bool home_names_equal(const struct home_name *a, const struct home_name *b);
+
 /* Write the key of a home's row, and return ret. */
 const char *home_row_key(const struct home_name *name, char ret[HOME_KEY_SIZE]);
+/* Store the name in such a key in *ret. Returns false if it is malformed. */
+CHECKED bool home_row_parse_key(struct bytes_view key, struct home_name *ret);
 /* Append the value of a row to out. */
 void home_row_encode(const struct home_row *row, struct buf *out);
 /* Decode a row of homes_table. Returns false if it is malformed. Trailing bytes are ignored. */

@@ -37,7 +37,9 @@ struct home_table *home_table_of(const struct gateway *gw);
 
 /* --- Reading --------------------------------------------------------------------------------- */
 
-/* Return whether the cluster uses the table, and this node serves and has caught up with it. */
+/* Return whether the cluster uses the table. After a confirmed read, its rows are then current. */
+bool home_table_is_used(const struct home_table *table);
+/* Return whether it does, and this node serves and has caught up with it. */
 bool home_table_is_current(const struct home_table *table);
 /* Return a number that changes whenever a row, a member or a deletion does. */
 uint64_t home_table_count_changes(const struct home_table *table);
@@ -73,7 +75,8 @@ bool home_table_covers_entry(const struct home_table *table, const struct home_n
 /* --- Writing. Each done may be NULL. --------------------------------------------------------- */
 
 /* Store a row, unless it has changed since it was read. To record the member of a copy, pass a row
- * of home_table_find() in which only `copy` has been changed. */
+ * of home_table_find() in which only `copy` has been changed. An empty row deletes the stored one.
+ */
 void home_table_write(struct home_table *table, const struct home_row *row, home_write_cb done,
                       void *arg);
 /* Make the newest pack at row->copy the original, without a note to the model. That pack must have
@@ -86,8 +89,8 @@ void home_table_hand_over(struct home_table *table, const struct home_row *row, 
 void home_table_make_original(struct home_table *table, const struct home_row *row,
                               struct home_place place, int64_t rank, home_write_cb done, void *arg);
 /* Record the deletion of the entry of a home that has this rank. If that is the original, its row,
- * its packs and its predecessor go too. Each node then stops the entry's processes and deletes it,
- * also one that returns within a year. */
+ * its packs and its predecessor go too. Each node deletes the entry once its calls have ended, also
+ * one that returns within a year. */
 void home_table_delete(struct home_table *table, const struct home_name *name, int64_t rank,
                        home_write_cb done, void *arg);
 /* Record that an operator removes the node with this name for good, or take that back. Its disk is
@@ -96,10 +99,32 @@ void home_table_delete(struct home_table *table, const struct home_name *name, i
 void home_table_retire(struct home_table *table, const char *name, bool is_retired,
                        home_write_cb done, void *arg);
 
-/* --- For home_report.c and placement.c ------------------------------------------------------- */
+/* --- For home_report.c and home_tracker.c ---------------------------------------------------- */
+
+/* Callbacks for the owner of the table. */
+struct home_table_ops {
+	void *arg;
+	/* The row of a home is changing, or something about all homes if name is NULL. It must not
+	 * read the table. */
+	void (*on_change)(void *arg, const struct home_name *name);
+};
+
+/* Advance *name to that of the next stored row, even one that has ended, or return false. A zero
+ * name precedes all others. */
+bool home_table_next_name(const struct home_table *table, struct home_name *name);
+/* Return whether a node has just begun to serve, and has yet to record its disk. */
+bool home_table_awaits_member(struct home_table *table);
+
+/* Record that a disk has a home of this owner that was made after a removal at the Unix time
+ * removal_ms, which a restore has lost. */
+void home_table_record_lost_removal(struct home_table *table, const char *owner,
+                                    int64_t removal_ms);
+/* Return the latest such time, or 0. Earlier packs are those of a removed user, and are not used.
+ */
+int64_t home_table_find_lost_removal(const struct home_table *table, const char *owner);
 
 /* Start following the tables. Call it while the gateway opens. */
-struct home_table *home_table_new(struct gateway *gw);
+struct home_table *home_table_new(struct gateway *gw, struct home_table_ops ops);
 /* Free the table, after the HTTP thread has ended. */
 void home_table_free(struct home_table *table);
 /* Catch up, keep this node's disk on record unless that is 0, and drop the records that have ended.

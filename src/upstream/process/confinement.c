@@ -154,7 +154,8 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 	}
 	if (owner.key == NULL) {
 		add_home_id(policy, up,
-		            upstream_config_is_shared(up->config) ? "shared" : "discovery", nobody);
+		            upstream_config_is_shared(up->config) ? HOME_KIND_SHARED : "discovery",
+		            nobody);
 		return;
 	}
 	if (owner.principal != NULL)
