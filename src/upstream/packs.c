@@ -18,12 +18,12 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <uv.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/fnv.h"
 #include "lib/base/text.h"
 #include "lib/os/subprocess.h"
+#include "lib/os/timer_queue.h"
 #include "lib/os/worker_pool.h"
 #include "upstream/core/state.h"
 #include "upstream/process/confinement.h"
@@ -55,9 +55,9 @@ struct job {
 	struct pack_store *store;
 	enum lane lane;
 	step_fn *begin;
-	step_fn *work; /* on a worker thread; may be NULL */
-	step_fn *next; /* on the loop, after that */
-	bool needs_thread;
+	step_fn *work;                  /* on a worker thread; may be NULL */
+	step_fn *next;                  /* on the loop, after that */
+	struct timer_queue_entry retry; /* if it could not get a thread */
 	struct subprocess *packer;
 	pack_done_fn *done;
 	void *arg;
@@ -82,7 +82,7 @@ struct pack_store {
 	struct upstream_set *set;
 	const char *homes;
 	struct worker_pool workers;
-	uv_timer_t retry_timer; /* for jobs that could not get a thread */
+	struct timer_queue *retries;
 	bool is_loaded;
 	bool is_closed;
 	struct queue lanes[LANES]; /* the first job of each is running */
@@ -254,6 +254,7 @@ static struct job *job_new(struct pack_store *store, pack_done_fn *done, void *a
 	job->arg = arg;
 	job->result.message = job->message;
 	queue_init(&job->link);
+	queue_init(&job->retry.link);
 	queue_init(&job->found);
 	queue_init(&job->doomed);
 	return job;
@@ -304,20 +305,12 @@ static void on_work_done(void *arg)
 		job->next(job);
 }
 
-static void find_threads(uv_timer_t *timer)
+static void find_thread(struct timer_queue_entry *retry)
 {
-	struct pack_store *store = timer->data;
+	struct job *job = CONTAINER_OF(retry, struct job, retry);
 
-	for (int i = 0; i < LANES; i++) {
-		struct job *job = QUEUE_FIRST(struct job, &store->lanes[i], link);
-
-		if (job == NULL || !job->needs_thread)
-			continue;
-		job->needs_thread =
-		    worker_pool_run(&store->workers, work_on_thread, on_work_done, job) != ST_OK;
-		if (job->needs_thread)
-			(void)uv_timer_start(timer, find_threads, THREAD_RETRY_MS, 0);
-	}
+	if (worker_pool_run(&job->store->workers, work_on_thread, on_work_done, job) != ST_OK)
+		timer_queue_add(job->store->retries, retry);
 }
 
 /* Every job begins with this, so that none ends before its caller has returned. work may be NULL.
@@ -326,8 +319,8 @@ static void take_step(struct job *job, step_fn *work, step_fn *next)
 {
 	job->work = work;
 	job->next = next;
-	job->needs_thread = true;
-	find_threads(&job->store->retry_timer);
+	job->retry.on_expire = find_thread;
+	find_thread(&job->retry);
 }
 
 static void finish_later(struct job *job)
@@ -873,8 +866,7 @@ struct pack_store *upstream_set_packs(struct upstream_set *set)
 	store->set = set;
 	store->homes = set->options.sandbox.homes == NULL ? "" : set->options.sandbox.homes;
 	worker_pool_init(&store->workers, set->loop);
-	(void)uv_timer_init(set->loop, &store->retry_timer);
-	store->retry_timer.data = store;
+	store->retries = timer_queue_open(set->loop, THREAD_RETRY_MS);
 	queue_init(&store->packs);
 	for (int i = 0; i < LANES; i++)
 		queue_init(&store->lanes[i]);
@@ -899,7 +891,7 @@ void pack_store_close(struct pack_store *store)
 			subprocess_kill(job->packer);
 	}
 	worker_pool_close(&store->workers);
-	uv_close((uv_handle_t *)&store->retry_timer, NULL);
+	timer_queue_close(store->retries);
 }
 
 void pack_store_free(struct pack_store *store)

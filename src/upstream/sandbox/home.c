@@ -20,6 +20,7 @@
 #include "upstream/sandbox/deletion.h"
 #include "upstream/sandbox/home_entry.h"
 #include "upstream/sandbox/internal.h"
+#include "upstream/sandbox/pack_file.h"
 
 enum {
 	/* Programs such as Chromium create sockets in TMPDIR, whose paths are limited to 107 bytes.
@@ -491,4 +492,5 @@ void home_sweep(struct ruleset *r, const struct sandbox_policy *policy)
 	ruleset_enforce(r);
 	for (size_t i = 0; i < expired.n; i++)
 		delete_what_has_expired(expired.items[i]);
+	pack_drafts_expire(root);
 }

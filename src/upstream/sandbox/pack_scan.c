@@ -102,7 +102,7 @@ static int enter_directory(struct walk *walk, int parent_fd, const char *name, s
 	add_member(walk);
 	walk->directories += fnv64(FNV64_BASIS, walk->path, strlen(walk->path));
 	walk->directory_times += hash_file(walk->path, st);
-	return walk->scan->syncs && fsync(fd) != 0 ? errno : 0;
+	return walk->scan->is_of_draft && fsync(fd) != 0 ? errno : 0;
 }
 
 static int sync_file(int parent_fd, const char *name)
@@ -138,7 +138,7 @@ static int add_file(struct walk *walk, int parent_fd, const char *name, struct s
 	/* To tar, such a file is no different from one that has just been deleted. */
 	if (st->st_uid != geteuid() && faccessat(parent_fd, name, R_OK, 0) != 0 && errno != ENOENT)
 		return errno;
-	return scan->syncs ? sync_file(parent_fd, name) : 0;
+	return scan->is_of_draft ? sync_file(parent_fd, name) : 0;
 }
 
 static int visit(struct walk *walk, int parent_fd, const char *name)
@@ -195,6 +195,8 @@ static int summarize(struct walk *walk)
 	scan->fingerprint = MAX(walk->files + walk->directories, 1);
 	scan->activity_print = MAX(walk->files + walk->directories + walk->directory_times, 1);
 	scan->bytes_max = MIN(walk->allocated * EXPANSION_MAX + SLACK_BYTES, PACK_BYTES_MAX);
+	if (scan->is_of_draft)
+		return 0;
 	if (scan->bytes > PACK_BYTES_MAX)
 		return refuse(walk, "its files have more than 4 GiB");
 	if (scan->bytes > scan->bytes_max)

@@ -26,7 +26,9 @@ struct pack_scan {
 	 * first. It is relative to the home, and "" for the home itself. Optional. */
 	void (*on_member)(void *arg, const char *path);
 	void *arg;
-	bool syncs; /* make every file and directory durable */
+	/* The home has just been unpacked: make all of it durable, and accept its size. Some file
+	 * systems count a new file's blocks only later. */
+	bool is_of_draft;
 
 	uint64_t n_files;   /* regular files and links */
 	uint64_t bytes;     /* about the size of the archive */

@@ -383,7 +383,7 @@ static void unpack(struct ruleset *r, const char *homes, const struct packer_ord
 {
 	const char *entry = launcher_format("%s/%s", homes, order->entry);
 	const struct string_list arguments = begin_arguments("-xopf");
-	struct pack_scan scan = {.syncs = true};
+	struct pack_scan scan = {.is_of_draft = true};
 	char path[PATH_MAX];
 	const char *draft;
 	struct tar tar;

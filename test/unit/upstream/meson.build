@@ -20,8 +20,9 @@ test('deletion', executable('test_deletion', 'sandbox/test_deletion.c', dependen
 # The sandbox lets tar read only the system's libraries, which need not include a sanitizer's.
 nosy_tar = executable('nosy_tar', 'nosy_tar.c', override_options: ['b_sanitize=none', 'b_coverage=false'])
 packs_exe = executable('test_packs', 'test_packs.c', dependencies: [upstream_dep, cmocka_dep],
-  include_directories: [src_inc, test_inc], link_args: '-Wl,--wrap=disk_monitor_find_room')
-foreach name, tar : {'packs': '/bin/tar', 'packs_with_busybox': '/bin/busybox'}
+  include_directories: [src_inc, test_inc], link_args: '-Wl,--wrap=statfs64')
+foreach name, env : {'packs': ['TEST_TAR=/bin/tar', 'TEST_ABI=99'],
+  'packs_with_busybox': ['TEST_TAR=/bin/busybox', 'TEST_ABI=2']}
   test(name, packs_exe, suite: ['unit', 'upstream'], protocol: 'tap', depends: nosy_tar, timeout: 120,
-    env: ['CMOCKA_MESSAGE_OUTPUT=TAP', 'TEST_TAR=' + tar, 'NOSY_TAR=' + nosy_tar.full_path()])
+    env: env + ['CMOCKA_MESSAGE_OUTPUT=TAP', 'NOSY_TAR=' + nosy_tar.full_path()])
 endforeach

@@ -1,5 +1,5 @@
-/* The pack store, with real files, the real sandbox and the tar that $TEST_TAR names. This program
- * is also its own launcher. */
+/* The pack store, with real files, the real sandbox and the tar that $TEST_TAR names. $TEST_ABI
+ * limits the version of Landlock. This program is also its own launcher. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
+#include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <uv.h>
@@ -56,15 +57,22 @@ __attribute__((constructor(101))) static void run_as_launcher(int, char **argv)
 		sandbox_launcher_main(argv);
 }
 
-/* The disk has as many bytes of room as the link ~/room says. The launcher inherits HOME. */
+/* If the link ~/free exists, it has the free bytes and inodes of a disk that keeps 420,000 bytes
+ * and 200 inodes from packs. The launcher inherits HOME. */
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-uint64_t __wrap_disk_monitor_find_room(const char *path);
-uint64_t __wrap_disk_monitor_find_room(const char *)
+int __wrap_statfs64(const char *path, struct statfs *ret);
+int __wrap_statfs64(const char *, struct statfs *ret)
 {
 	char value[HOME_FACT_SIZE];
+	char *end;
 
-	return home_fact_read(getenv("HOME"), "room", value) == 0 ? strtoull(value, NULL, 10)
-	                                                          : INT64_MAX;
+	*ret = (struct statfs){0};
+	if (home_fact_read(getenv("HOME"), "free", value) != 0)
+		return 0;
+	*ret = (struct statfs){.f_bsize = 1, .f_blocks = 1600000, .f_files = 1600};
+	ret->f_bavail = strtoull(value, &end, 10);
+	ret->f_ffree = strtoull(end, NULL, 10);
+	return 0;
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -197,8 +205,9 @@ static void open_node(struct node *node, const char *name)
 {
 	const struct upstream_set_ops ops = {.log = keep_log, .now_us = now_us};
 	const struct upstream_set_options options = {
-	    .sandbox = {
-	        .abi = sandbox_abi(SANDBOX_ABI_SOCKETS), .node = name, .homes = node->homes}};
+	    .sandbox = {.abi = sandbox_abi((unsigned)strtoul(getenv("TEST_ABI"), NULL, 10)),
+	                .node = name,
+	                .homes = node->homes}};
 	char reason[UPSTREAM_REASON_MAX];
 
 	(void)snprintf(node->homes, sizeof node->homes, "%s/%s", top, name);
@@ -492,13 +501,17 @@ TEST(nothing_is_written_without_room)
 
 	sh("head -c 100000 /dev/zero >" HOME "/file");
 	info = pack(PACK_DONE);
-	sh("ln -s 150000 room; touch " HOME "/file");
+	sh("ln -s '570000 200' free; touch " HOME "/file");
 	(void)pack(PACK_NO_ROOM);
 	(void)send_chunk(&info, 0, PACK_NO_ROOM);
-	sh("ln -sf 50000 room");
+	sh("ln -sf '470000 200' free");
+	unpack(&a, info.name, PACK_NO_ROOM);
+	sh("ln -sf '1000000 199' free");
 	unpack(&a, info.name, PACK_NO_ROOM);
 	assert_int_equal(count_packs(&a, NULL), 1);
 	assert_no_drafts();
+	sh("ln -sf '1000000 200' free");
+	pack_and_unpack();
 }
 
 TEST(tar_that_ends_early_replaces_nothing)
@@ -561,7 +574,7 @@ TEST(malformed_requests_are_refused)
 	expect(PACK_DAMAGED);
 	pack_store_receive(b.store, info.name, UINT64_MAX, 0, chunk, on_done, NULL);
 	expect(PACK_TOO_LARGE);
-	pack_store_read(a.store, "../" ID "/home/notes", 0, 1, on_done, NULL);
+	pack_store_read(a.store, "../" ID "/owner", 0, 1, on_done, NULL);
 	expect(PACK_DAMAGED);
 	pack_store_unpack(a.store, info.name, "../outside", on_done, NULL);
 	expect(PACK_NOT_FOUND);
