@@ -36,6 +36,19 @@ bool upstream_has_user_homes(const struct provider *provider)
 	       !upstream_config_is_shared(up->config);
 }
 
+const struct provider *upstream_set_next_user_homes(const struct upstream_set *set,
+                                                    const struct provider *previous)
+{
+	bool is_past = previous == NULL;
+
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
+		if (is_past && upstream_has_user_homes(&up->provider))
+			return &up->provider;
+		is_past = is_past || &up->provider == previous;
+	}
+	return NULL;
+}
+
 const char *upstream_set_node_name(const struct upstream_set *set)
 {
 	return set->options.sandbox.node;

@@ -16,8 +16,11 @@ struct upstream_set;
 bool upstream_set_has_homes(const struct upstream_set *set);
 /* Return whether the provider is an upstream that gives each principal a home. */
 bool upstream_has_user_homes(const struct provider *provider);
-/* Return whether it does, or is a "cluster" server with a home, for which the principal is "". The
- * functions below that take a provider require this. */
+/* Return the next upstream that does, or the first if previous is NULL, or NULL after the last. */
+const struct provider *upstream_set_next_user_homes(const struct upstream_set *set,
+                                                    const struct provider *previous);
+/* Return whether a provider does, or is a "cluster" server with a home, for which the principal is
+ * "". The functions below that take a provider require this. */
 bool upstream_has_home(const struct provider *provider);
 
 /* Return the name of this node, borrowed. */

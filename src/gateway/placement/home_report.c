@@ -24,6 +24,7 @@ enum {
 	FAILED_US = 60000000,   /* after any other; instances do without the step meanwhile */
 	TASKS_MAX = 32,         /* running tasks, beyond which only instances start more */
 	HOMES_PER_TICK = 1000,
+	PROBES_PER_TICK = 16,
 };
 
 enum task_state {
@@ -63,6 +64,8 @@ struct home_report {
 	int64_t packs_due_us;
 	bool has_failed; /* the latest listing or loading did */
 	bool is_complete;
+	json_t *nameless;   /* has the keys ID and OWNER of each home without a server; owned */
+	json_t *principals; /* that have yet to be tried on those, or NULL; owned */
 
 	json_t *unchecked;     /* the keys of the homes to decide on; owned */
 	bool needs_recheck;    /* of all homes */
@@ -635,6 +638,86 @@ static void on_table_change(void *arg, const struct home_name *name)
 		check_later(report, name);
 }
 
+/* --- Recognizing homes from 0.10.0 ----------------------------------------------------------- */
+
+static void add_nameless(json_t *nameless, const char *server, const char *owner, const char *id)
+{
+	if (server[0] != '\0')
+		return;
+	(void)json_object_set_new(nameless, owner, json_null());
+	(void)json_object_set_new(nameless, id, json_null());
+}
+
+static json_t *find_nameless(const struct home_report *report)
+{
+	const struct pack_info *pack = NULL;
+	json_t *nameless = json_object();
+
+	for (size_t i = 0; i < report->list.n; i++) {
+		const struct home_entry *entry = &report->list.entries[i];
+
+		add_nameless(nameless, entry->name.server, entry->name.owner, entry->id);
+	}
+	while ((pack = pack_store_next(packs_of(report), NULL, pack)) != NULL)
+		add_nameless(nameless, pack->server, pack->owner, pack->entry);
+	return nameless;
+}
+
+/* Returns the number of homes that it has recognized. */
+static unsigned try_principal(struct home_report *report, const char *principal)
+{
+	const struct upstream_set *upstreams = report->gateway->config.upstreams;
+	const struct provider *provider = NULL;
+	struct home_use use = {0};
+	unsigned n = 0;
+
+	upstream_home_owner(principal, use.name.owner);
+	if (json_object_get(report->nameless, use.name.owner) == NULL)
+		return 0;
+	while ((provider = upstream_set_next_user_homes(upstreams, provider)) != NULL) {
+		if (!home_disk_find_id(provider, principal, use.id) ||
+		    json_object_get(report->nameless, use.id) == NULL)
+			continue;
+		upstream_home_name(provider, principal, &use.name);
+		if (home_report_probe(report, provider, principal, &use))
+			(void)home_report_advance(report, &use);
+		n++;
+	}
+	return n;
+}
+
+static void recognize_homes(struct home_report *report)
+{
+	unsigned probes = 0;
+
+	if (report->nameless == NULL)
+		report->nameless = find_nameless(report);
+	for (unsigned i = 0; report->principals != NULL && i < HOMES_PER_TICK &&
+	                     probes < PROBES_PER_TICK && report->n_running < TASKS_MAX;
+	     i++) {
+		const char *principal = json_object_iter_key(json_object_iter(report->principals));
+
+		if (principal == NULL) {
+			(void)json_object_clear(report->nameless);
+			json_decref(report->principals);
+			report->principals = NULL;
+			return;
+		}
+		probes += try_principal(report, principal);
+		(void)json_object_del(report->principals, principal);
+	}
+}
+
+bool home_report_needs_principals(const struct home_report *report)
+{
+	return json_object_size(report->nameless) > 0 && report->principals == NULL;
+}
+
+void home_report_offer_principals(struct home_report *report, json_t *principals)
+{
+	report->principals = principals;
+}
+
 /* --- Reading the disk ------------------------------------------------------------------------ */
 
 static void note_outcome(struct home_report *report, const char *failure)
@@ -870,10 +953,12 @@ void home_report_tick(struct home_report *report)
 		return;
 	if (report->needs_recheck)
 		begin_recheck(report);
+	recognize_homes(report);
 	check_rows(report);
 	check_homes(report, HOMES_PER_TICK);
 	if (!report->needs_refresh && !report->is_listing && !report->is_checking_rows &&
-	    json_object_size(report->unchecked) == 0 && report->n_running == 0)
+	    json_object_size(report->nameless) == 0 && json_object_size(report->unchecked) == 0 &&
+	    report->n_running == 0)
 		report->is_complete = true;
 }
 
@@ -911,5 +996,7 @@ void home_report_free(struct home_report *report)
 	home_list_replace(&report->list, NULL, 0);
 	home_list_replace(&report->late, NULL, 0);
 	json_decref(report->unchecked);
+	json_decref(report->nameless);
+	json_decref(report->principals);
 	free(report);
 }

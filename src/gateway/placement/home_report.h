@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "gateway/placement/home_row.h"
+#include "lib/base/json.h"
 #include "lib/base/queue.h"
 
 struct gateway;
@@ -90,6 +91,12 @@ struct home_report *home_report_new(struct gateway *gw, struct uv_loop_s *loop);
 struct home_table *home_report_table(const struct home_report *report);
 /* Do what is due. It does nothing until a server has a sandbox. Call it on every tick. */
 void home_report_tick(struct home_report *report);
+/* Return whether entries or packs from 0.10.0 await home_report_offer_principals(). They name their
+ * server only in their ID, which is a digest of that and of the principal. */
+bool home_report_needs_principals(const struct home_report *report);
+/* Try the keys of this object, which the report takes over. The homes of other principals are
+ * recognized when they are next used. */
+void home_report_offer_principals(struct home_report *report, json_t *principals);
 /* Stop using the disk, while the gateway closes. */
 void home_report_close(struct home_report *report);
 /* Free the report, after the HTTP thread has ended. */
