@@ -155,6 +155,36 @@ start_command() {
 	fi
 }
 
+# print_restore_with_packs HOST PACKS OPTIONS
+print_restore_with_packs() {
+	if ! uses_systemd; then
+		echo "  $(admin_command "$1" "restore $(quote "$backup")$3")"
+		return
+	fi
+	staging=/var/backups/erlmcp-restore
+	name=$(quote "${backup##*/}")
+	echo "  tar -C $(quote "${backup%/*}/") -cf - $name $2 |" \
+		"ssh $1 'sudo install -d -m 700 $staging && sudo tar -C $staging -xf -' &&"
+	echo "    ssh $1 \"sudo erlmcp-admin restore $staging/$name$3 && sudo rm -r $staging\""
+}
+
+print_restore_commands() {
+	packs=$("$bin/erlmcp-admin" backup verify "$backup" | sed -n 's/^cluster  *//p').packs
+	if [ ! -d "${backup%/*}/$packs" ]; then
+		echo "No users' files will be restored, because $packs is not beside the backup."
+		echo "Restore on one host:"
+		echo "  $(admin_command "$first" "restore -") <$(quote "$backup")"
+		return
+	fi
+	echo "Users' files come from $packs beside the backup. First copy the contents of"
+	echo "every host's directory of that name into it. Then restore on one host, and give the others"
+	echo "the files that they had:"
+	print_restore_with_packs "$first" "$packs" ''
+	for host in $(hosts_of "$nodes"); do
+		[ "$host" = "$first" ] || print_restore_with_packs "$host" "$packs" ' --packs-only'
+	done
+}
+
 # HAProxy's files come last, because installing them starts it.
 print_restore() {
 	echo "These steps are for hosts without data. On any other, first stop HAProxy and the node, and"
@@ -164,8 +194,8 @@ print_restore() {
 		echo "that your servers use:"
 		for host in $(hosts_of "$nodes"); do print_copy "$host" "$host"; done
 	fi
-	echo "Restore on one host, and start all nodes. The others rejoin by themselves:"
-	echo "  $(admin_command "$first" "restore -") <$(quote "$backup")"
+	print_restore_commands
+	echo "Start all nodes. The others rejoin by themselves:"
 	for host in $(hosts_of "$nodes"); do echo "  $(start_command "$host")"; done
 	echo "Make the API keys work again. Add --except ID,USER,... for those that you revoked after the backup:"
 	echo "  $(admin_command "$first" "key reinstate")"

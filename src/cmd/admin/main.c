@@ -171,7 +171,14 @@ static const struct cli_flag bootstrap_flags[] = {
     {0},
 };
 
+static const struct cli_flag backup_flags[] = {
+    {"--all-members", NULL, "With packs, fetch those of all members."},
+    {0},
+};
+
 static const struct cli_flag restore_flags[] = {
+    {"--packs", "DIRECTORY", "Take users' files from these backups, instead of FILE's directory."},
+    {"--packs-only", NULL, "Restore only the users' files that this node had."},
     {"--dry-run", NULL, "Only show what would be done."},
     {0},
 };
@@ -384,20 +391,21 @@ static const struct cli_command core_commands[] = {
      .run = members_bootstrap_command},
     {.name = "backup",
      .group = CLI_GROUP_RECOVER,
-     .args = "[verify | salvage] FILE | fetch FILE NODE",
+     .args = "[verify | salvage | packs] FILE | fetch FILE NODE",
      .summary = "Write or verify a backup",
      .details = "The running node writes a consistent backup to a new FILE, so its user must be "
                 "able to write there. With verify, checks "
                 "FILE and shows a summary, or where it is corrupt. With fetch, saves a backup of "
                 "another NODE on this host. With salvage, saves all of the local Raft log after a "
-                "permanent loss of quorum.",
+                "permanent loss of quorum. With packs, saves users' files beside FILE.",
      .example = "/var/lib/erlmcp/monday.backup",
      .min_args = 1,
      .max_args = 3,
+     .flags = backup_flags,
      .run = backup_command},
     {.name = "restore",
      .group = CLI_GROUP_RECOVER,
-     .args = "FILE [--dry-run]",
+     .args = "FILE [--packs DIRECTORY]... [--packs-only] [--dry-run]",
      .summary = "Create a new single-node cluster from a backup",
      .details =
          "The local node must be stopped and its data directory empty, and no seed may run "

@@ -57,6 +57,7 @@ struct api_host {
 	const json_t *local_entries; /* catalog_names() of the locally configured entries */
 	bool closed;                 /* the node is shutting down */
 	bool backing_up;             /* a backup is in progress */
+	unsigned pack_requests;      /* reads of packs in progress */
 };
 
 #endif

@@ -381,7 +381,7 @@ groups:
           severity: warning
         annotations:
           summary: "A host has no recent backup"
-          description: "{{ $labels.instance }} has saved no backup in the last three hours. `journalctl -u erlmcp-backup` shows the cause."
+          description: "{{ $labels.instance }} has saved no complete backup in the last three hours. `journalctl -u erlmcp-backup` shows the cause."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#failing-backups
           escalation: on-call engineer
       - alert: ErlmcpSlowDisk
