@@ -16,6 +16,7 @@
 #include "gateway/placement/home_row.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "node/cli/format.h"
 #include "replication/store/archive.h"
 #include "replication/store/store.h"
@@ -329,11 +330,16 @@ static void index_packs(struct chooser *chooser)
 static bool is_eligible(const struct chooser *chooser, const struct pack_info *info)
 {
 	const bool is_own = strcmp(info->node, chooser->input->node) == 0;
+	/* Such a home returns as it was: nobody gets it, and no removal deletes it. */
+	const bool was_withheld =
+	    info->kind == PACK_KIND_ASIDE && text_starts_with(info->entry, HOME_WITHHELD_PREFIX);
 	char label[LABEL_SIZE];
 
-	if (is_deleted(chooser, info) || (chooser->input->is_own_only && !is_own))
+	if (chooser->input->is_own_only && !is_own)
 		return false;
-	if (has_later_removal(chooser, info->owner)) {
+	if (!was_withheld && is_deleted(chooser, info))
+		return false;
+	if (!was_withheld && has_later_removal(chooser, info->owner)) {
 		add_text(chooser->choice->withheld, xstrdup(make_label(info->user, info->server, label)));
 		return false;
 	}

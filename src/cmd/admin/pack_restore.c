@@ -325,8 +325,7 @@ static void show_set(const char *label, const char *explanation, json_t *set, si
 	json_object_foreach (set, text, ignored)
 		texts[n++] = text;
 	qsort((void *)texts, n, sizeof *texts, compare_texts);
-	buf_printf(&out, "%-*s", LABEL_COLUMNS, label);
-	text_wrap(&out, explanation, FORMAT_WIDTH, LABEL_COLUMNS, LABEL_COLUMNS);
+	buf_printf(&out, "%-*s%s\n", LABEL_COLUMNS, label, explanation);
 	for (size_t i = 0; i < n && i < shown_max; i++) {
 		buf_printf(&out, "%*s", LABEL_COLUMNS + 2, "");
 		printable_text(&out, texts[i]);
@@ -352,15 +351,15 @@ void pack_restore_show(const struct pack_restore *restore)
 	show_set("instead:", "these users' files come from another backup:", choice->substituted,
 	         SIZE_MAX);
 	show_set("missing:",
-	         "no pack was found for these users and servers. Unless another host still has "
-	         "their files, name each host's directory of backups with --packs:",
+	         "no pack was found for these users and servers. Unless another host\n"
+	         "          still has their files, name each host's backups with --packs:",
 	         choice->missing, SIZE_MAX);
 	show_set("withheld:",
-	         "these users were removed after the backup, so their files stay in the backups. "
-	         "Remove them again:",
+	         "these users were removed after the backup, so their files stay in the\n"
+	         "          backups. Remove them again:",
 	         choice->withheld, SIZE_MAX);
 	show_set("others:",
-	         "these nodes had homes of their own, such as those of shared servers. Before "
-	         "each starts, repeat this command there with --packs-only:",
+	         "these nodes had homes of their own, such as those of shared servers.\n"
+	         "          Before each starts, repeat this command there with --packs-only:",
 	         choice->other_nodes, SIZE_MAX);
 }

@@ -117,7 +117,7 @@ restore() {
 	rm -rf "$RESTORED_FILES"
 	# The rest of the output is advice for hosts.
 	echo "$output" | sed '/^restored:/q'
-	echo "Delete the pod $POD_NAME to start this cluster. The other pods then join it."
+	echo "Delete the members' pods to start this cluster."
 }
 
 # The restored directory is moved, so it is used at most once, and never in place of a member's data.
