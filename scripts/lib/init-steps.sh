@@ -163,9 +163,10 @@ print_restore_with_packs() {
 	fi
 	staging=/var/backups/erlmcp-restore
 	name=$(quote "${backup##*/}")
-	echo "  tar -C $(quote "${backup%/*}/") -cf - $name $2 |" \
+	escaped=$(printf '%s\n' "$name" | sed 's/["$`\\]/\\&/g')
+	echo "  tar -C $(quote "${backup%/*}/") -cf - -- $name $2 |" \
 		"ssh $1 'sudo install -d -m 700 $staging && sudo tar -C $staging -xf -' &&"
-	echo "    ssh $1 \"sudo erlmcp-admin restore $staging/$name$3 && sudo rm -r $staging\""
+	echo "    ssh $1 \"sudo erlmcp-admin restore $staging/$escaped$3 && sudo rm -r $staging\""
 }
 
 print_restore_commands() {

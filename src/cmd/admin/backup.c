@@ -307,7 +307,8 @@ int backup_command(struct cli *c)
 	if (c->n_args == 2 && strcmp(c->args[0], "packs") == 0)
 		return save_packs(c);
 	if (cli_flag_is_set(c, "--all-members")) {
-		(void)fprintf(stderr, "%s: only `backup packs FILE` takes --all-members\n", c->program);
+		(void)fprintf(stderr, "%s: only `backup packs FILE` takes --all-members\n",
+		              c->program);
 		return CLI_USAGE;
 	}
 	if (c->n_args == 2 && strcmp(c->args[0], "verify") == 0)
@@ -321,9 +322,10 @@ int backup_command(struct cli *c)
 		return code;
 	}
 	if (c->n_args != 1) {
-		(void)fprintf(stderr,
-		              "usage: %s backup [verify | salvage | packs] FILE | backup fetch FILE NODE\n",
-		              c->program);
+		(void)fprintf(
+		    stderr,
+		    "usage: %s backup [verify | salvage | packs] FILE | backup fetch FILE NODE\n",
+		    c->program);
 		return CLI_USAGE;
 	}
 	/* Make the path absolute: the node writes the file and has its own working directory. */

@@ -82,7 +82,8 @@ struct saver {
 	json_t *lists;
 	json_t *saved;    /* a set of the nodes' packs that the directory has */
 	json_t *problems; /* messages */
-	/* The packs that may be deleted to make room, in that order. The first n_evicted are gone. */
+	/* The packs that may be deleted to make room, in that order. The first n_evicted are gone.
+	 */
 	struct stored_pack *spare;
 	size_t n_spare;
 	size_t n_evicted;
@@ -130,7 +131,8 @@ static struct origin *add_origin(struct saver *saver, const char *node, const js
 static bool add_local_node(struct saver *saver)
 {
 	const struct control_request request = {saver->cli->config.values.data_dir,
-	                                        HOMES_DIRECTORY_REQUEST, NULL, 0, REQUEST_TIMEOUT_MS};
+	                                        HOMES_DIRECTORY_REQUEST, NULL, 0,
+	                                        REQUEST_TIMEOUT_MS};
 	json_auto_t *status = remote_local_status(saver->cli);
 	AUTO_CONTROL_RESULT response = {0};
 
@@ -176,7 +178,7 @@ static bool add_members(struct saver *saver)
 	}
 	if (members.n == 0) {
 		(void)offline_fail(saver->cli, "no packs were saved: no seed node responds as a "
-		                                "member of the backup's cluster");
+		                               "member of the backup's cluster");
 		return false;
 	}
 	ask_for_status(&members);
@@ -196,12 +198,9 @@ static enum status call_origin(const struct saver *saver, struct origin *origin,
 	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
 	const struct term *args[] = {term_binary(&arena, name, strlen(name)),
 	                             term_int(&arena, offset)};
-	const struct remote_call call = {origin->node,
-	                                 "erlmcp_backup",
-	                                 offset < 0 ? "list_packs" : "read_pack",
-	                                 args,
-	                                 offset < 0 ? 1 : 2,
-	                                 REQUEST_TIMEOUT_MS};
+	const struct remote_call call = {
+	    origin->node, "erlmcp_backup",    offset < 0 ? "list_packs" : "read_pack",
+	    args,         offset < 0 ? 1 : 2, REQUEST_TIMEOUT_MS};
 	const enum status st = remote_call_text(saver->client, &call, ret);
 
 	if (st == ST_CLOSED || st == ST_TIMEOUT)
@@ -423,7 +422,8 @@ static const char *write_draft(const struct saver *saver, struct origin *origin,
 		if (file_write_all(fd, part.base, part.len) != ST_OK)
 			return strerror(errno);
 		/* Flushing a large pack all at once would stall a Raft log on this disk. */
-		(void)sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
+		(void)sync_file_range(fd, 0, 0,
+		                      SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
 		offset += (int64_t)part.len;
 	} while (part.len > 0 && offset < bytes);
 	if (!has_digest(fd, name))
@@ -490,10 +490,12 @@ static void carry_over(const struct saver *saver, const struct origin *origin, j
 
 	json_object_foreach (origin->packs, name, value) {
 		if (json_object_get(saver->saved, name) == NULL)
-			(void)json_object_setn_new(unsaved, name, PACK_SOURCE_SIZE - 1, json_true());
+			(void)json_object_setn_new(unsaved, name, PACK_SOURCE_SIZE - 1,
+			                           json_true());
 	}
 	json_object_foreach (previous, name, value) {
-		if (origin->is_listed && json_object_getn(unsaved, name, PACK_SOURCE_SIZE - 1) == NULL)
+		if (origin->is_listed &&
+		    json_object_getn(unsaved, name, PACK_SOURCE_SIZE - 1) == NULL)
 			continue;
 		if (faccessat(saver->directory_fd, name, F_OK, 0) == 0)
 			(void)json_object_set(names, name, value);

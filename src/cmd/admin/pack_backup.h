@@ -1,4 +1,5 @@
-/* `erlmcp-admin backup packs`, which saves users' files beside a backup (cmd/admin/pack_lists.h). */
+/* `erlmcp-admin backup packs`, which saves users' files beside a backup (cmd/admin/pack_lists.h).
+ */
 #ifndef CMD_ADMIN_PACK_BACKUP_H
 #define CMD_ADMIN_PACK_BACKUP_H
 

@@ -238,7 +238,8 @@ static void add_found(void *arg, const struct pack_info *info, int error)
 	}
 	if (choice->n_packs == chooser->capacity) {
 		chooser->capacity = 2 * chooser->capacity + 16;
-		choice->packs = xreallocarray(choice->packs, chooser->capacity, sizeof *choice->packs);
+		choice->packs =
+		    xreallocarray(choice->packs, chooser->capacity, sizeof *choice->packs);
 	}
 	choice->packs[choice->n_packs++] = (struct found_pack){.info = *info, .path = path};
 	if (info->has_removal)
@@ -317,7 +318,8 @@ static void index_packs(struct chooser *chooser)
 		const struct pack_info *info = &choice->packs[i].info;
 		char key[HOME_KEY_SIZE];
 
-		if (json_object_get(chooser->indexes, make_key(info->owner, info->server, key)) == NULL)
+		if (json_object_get(chooser->indexes, make_key(info->owner, info->server, key)) ==
+		    NULL)
 			(void)json_object_set_new_nocheck(chooser->indexes, key, json_array());
 		(void)json_array_append_new(json_object_get(chooser->indexes, key),
 		                            json_integer((json_int_t)i));
@@ -340,7 +342,8 @@ static bool is_eligible(const struct chooser *chooser, const struct pack_info *i
 	if (!was_withheld && is_deleted(chooser, info))
 		return false;
 	if (!was_withheld && has_later_removal(chooser, info->owner)) {
-		add_text(chooser->choice->withheld, xstrdup(make_label(info->user, info->server, label)));
+		add_text(chooser->choice->withheld,
+		         xstrdup(make_label(info->user, info->server, label)));
 		return false;
 	}
 	if (pack_belongs_to_node(info) && !is_own) {

@@ -69,7 +69,8 @@ static int read_heading(json_t *list)
 	time_ms = strsep(&rest, " ");
 	node = strsep(&rest, " ");
 	if (rest != NULL && strtoll(time_ms, NULL, 10) > 0) {
-		(void)json_object_set_new(list, "time_ms", json_integer(strtoll(time_ms, NULL, 10)));
+		(void)json_object_set_new(list, "time_ms",
+		                          json_integer(strtoll(time_ms, NULL, 10)));
 		(void)json_object_set_new(list, "node", json_text(node));
 		(void)json_object_set_new(list, "backup", json_string_nocheck(rest));
 	}

@@ -97,8 +97,8 @@ static bool find_homes(const struct cli *c, char ret[PATH_MAX])
 	if (variable == NULL)
 		return true;
 	value = variable + strlen(HOMES_VARIABLE);
-	(void)snprintf(ret, PATH_MAX, "%.*s", (int)strcspn(value, variable[-1] == '"' ? "\"" : " \n"),
-	               value);
+	(void)snprintf(ret, PATH_MAX, "%.*s",
+	               (int)strcspn(value, variable[-1] == '"' ? "\"" : " \n"), value);
 	return true;
 }
 
@@ -110,7 +110,8 @@ static void create_service_cache(const struct pack_restore *restore)
 	if (user == NULL || !service_is_addressed(restore->cli) ||
 	    !text_starts_with(restore->homes, SERVICE_CACHE "/"))
 		return;
-	if (mkdir(SERVICE_CACHE, 0750) == 0 && chown(SERVICE_CACHE, user->pw_uid, user->pw_gid) != 0)
+	if (mkdir(SERVICE_CACHE, 0750) == 0 &&
+	    chown(SERVICE_CACHE, user->pw_uid, user->pw_gid) != 0)
 		(void)rmdir(SERVICE_CACHE);
 }
 
@@ -192,13 +193,14 @@ bool pack_restore_run(struct pack_restore *restore)
 {
 	for (size_t i = 0; i < restore->choice.n_packs; i++) {
 		const struct found_pack *pack = &restore->choice.packs[i];
-		const int error = pack->state == FOUND_CHOSEN ? store_pack(restore, &pack->info) : 0;
+		const int error =
+		    pack->state == FOUND_CHOSEN ? store_pack(restore, &pack->info) : 0;
 
 		if (error == 0)
 			continue;
-		(void)fprintf(stderr,
-		              "%s: cannot copy %s to %s: %s. Correct that, and repeat the command\n",
-		              restore->cli->program, pack->path, restore->homes, strerror(error));
+		(void)fprintf(
+		    stderr, "%s: cannot copy %s to %s: %s. Correct that, and repeat the command\n",
+		    restore->cli->program, pack->path, restore->homes, strerror(error));
 		return false;
 	}
 	return true;
@@ -268,8 +270,9 @@ static bool prepare(struct pack_restore *restore, const char *path,
 	if (restore->n_chosen == 0)
 		return true;
 	if (!knows_homes) {
-		(void)offline_fail(c, "cannot ask systemd for the service's upstream_home_dir; name "
-		                      "it with --upstream-home-dir");
+		(void)offline_fail(c,
+		                   "cannot ask systemd for the service's upstream_home_dir; name "
+		                   "it with --upstream-home-dir");
 		return false;
 	}
 	if (cli_flag_is_set(c, "--dry-run"))

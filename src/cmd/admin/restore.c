@@ -238,8 +238,8 @@ static int restore_locked(struct cli *c, const struct archive_header *header, st
 
 	if (code >= 0)
 		return code;
-	if (!check_restorable(c, s, &n_warnings) || !forget_disks(c, s) || !discard_sign_ins(c, s) ||
-	    !offline_suspend_keys(c, s, store_index(s) + 1, &n_keys))
+	if (!check_restorable(c, s, &n_warnings) || !forget_disks(c, s) ||
+	    !discard_sign_ins(c, s) || !offline_suspend_keys(c, s, store_index(s) + 1, &n_keys))
 		return CLI_FAILED;
 	offline_warn_about_revocations("after the backup");
 	if (revision_of_backup(s) > 0)

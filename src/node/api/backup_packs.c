@@ -132,9 +132,9 @@ static void finish_request(void *arg)
 static void start_request(struct api_host *host, struct api_call *call, int64_t offset)
 {
 	struct pack_call fields = {.call = call,
-	                              .homes = host->config->upstream_home_dir,
-	                              .offset = offset,
-	                              .bytes = buf_with_limit(SIZE_MAX)};
+	                           .homes = host->config->upstream_home_dir,
+	                           .offset = offset,
+	                           .bytes = buf_with_limit(SIZE_MAX)};
 	struct pack_call *request;
 	size_t len;
 
