@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <pwd.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -22,6 +23,7 @@
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/service.h"
+#include "upstream/sandbox/packer.h"
 
 enum { COPY_BYTES = 65536, WARNINGS_SHOWN_MAX = 10, LABEL_COLUMNS = 10 };
 
@@ -189,19 +191,95 @@ static int store_pack(const struct pack_restore *restore, const struct pack_info
 	return error;
 }
 
+/* --- Homes that belong to this node ---------------------------------------------------------- */
+
+/* Return whether a shared server has a later pack, which is from another disk of this node. */
+static bool is_superseded(const struct pack_choice *choice, const struct pack_info *info)
+{
+	for (size_t i = 0; info->kind == PACK_KIND_SHARED && i < choice->n_packs; i++) {
+		const struct found_pack *other = &choice->packs[i];
+
+		if (other->state == FOUND_CHOSEN && other->info.time_ms > info->time_ms &&
+		    strcmp(other->info.entry, info->entry) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Returns 0 or an errno value, which is EEXIST if the home is there. */
+static int unpack_own(const char *homes, const struct pack_info *info,
+                      char ret_reason[PACK_REASON_SIZE])
+{
+	char path[PATH_MAX + PACK_ENTRY_SIZE];
+	char entry[PACK_ENTRY_SIZE];
+	char discarded[PATH_MAX];
+	char rank_text[32];
+	int64_t rank = 0;
+	int error;
+
+	(void)snprintf(entry, sizeof entry, "%s", info->entry);
+	(void)snprintf(path, sizeof path, "%s/%s", homes, entry);
+	error = home_entry_rank(path, &rank);
+	if (info->kind == PACK_KIND_ASIDE && rank != 0 && rank == info->rank)
+		return EEXIST;
+	/* No server may start in a home that was set aside. */
+	if (info->kind == PACK_KIND_ASIDE && !text_starts_with(entry, HOME_WITHHELD_PREFIX))
+		memcpy(entry, HOME_ASIDE_PREFIX, sizeof HOME_ASIDE_PREFIX - 1);
+	/* A node that has run without its data has given its shared servers empty homes. */
+	if (info->kind == PACK_KIND_SHARED && error == 0 && rank == 0)
+		(void)home_entry_discard(path, discarded);
+	error = packer_unpack_and_wait(homes, info->name, entry, ret_reason);
+	(void)snprintf(path, sizeof path, "%s/%s", homes, entry);
+	(void)snprintf(rank_text, sizeof rank_text, "%" PRId64, info->rank);
+	if (error == 0 && info->rank != 0) /* a deletion names a home by its rank */
+		(void)home_fact_create(path, HOME_FACT_RANK, rank_text);
+	return error;
+}
+
+/* The cluster unpacks the other homes when they are needed. A failure costs only this one. */
+static void restore_own(const struct pack_restore *restore, const struct pack_info *info)
+{
+	char reason[PACK_REASON_SIZE] = "";
+	AUTO_BUF line = buf_with_limit(SIZE_MAX);
+	char path[PATH_MAX];
+	int error = 0;
+
+	if (!is_superseded(&restore->choice, info))
+		error = unpack_own(restore->homes, info, reason);
+	(void)unlink(pack_path(restore->homes, info->name, path));
+	if (error == 0)
+		return;
+	buf_printf(&line, "warning: the home %s of the server ", info->entry);
+	printable_text(&line, info->server);
+	if (error == EEXIST) {
+		buf_printf(&line, " has files, so it stays as it is");
+	} else {
+		buf_printf(&line, " cannot be unpacked: ");
+		printable_text(&line, reason);
+		buf_printf(&line, ". Correct that, and repeat the command with --packs-only");
+	}
+	(void)offline_fail(restore->cli, buf_text(&line));
+}
+
 bool pack_restore_run(struct pack_restore *restore)
 {
 	for (size_t i = 0; i < restore->choice.n_packs; i++) {
 		const struct found_pack *pack = &restore->choice.packs[i];
-		const int error =
-		    pack->state == FOUND_CHOSEN ? store_pack(restore, &pack->info) : 0;
+		int error;
 
-		if (error == 0)
+		if (pack->state != FOUND_CHOSEN)
 			continue;
-		(void)fprintf(
-		    stderr, "%s: cannot copy %s to %s: %s. Correct that, and repeat the command\n",
-		    restore->cli->program, pack->path, restore->homes, strerror(error));
-		return false;
+		error = store_pack(restore, &pack->info);
+		if (error != 0) {
+			(void)fprintf(stderr,
+			              "%s: cannot copy %s to %s: %s. Correct that, and repeat the "
+			              "command\n",
+			              restore->cli->program, pack->path, restore->homes,
+			              strerror(error));
+			return false;
+		}
+		if (pack_belongs_to_node(&pack->info))
+			restore_own(restore, &pack->info);
 	}
 	return true;
 }
