@@ -342,7 +342,10 @@ def follow_backups(site):
 
     site.read_page(BACKUPS, "Scheduled backups", "sudo systemctl enable", "sudo systemctl start")
     site.read_page(BACKUPS, "Writing a backup to a file", "sudo erlmcp-admin backup")
-    site.on(1, "erlmcp-admin backup verify $(sudo find /var/backups/erlmcp -name '*.backup' | head -n 1)")
+    site.on(
+        1,
+        "erlmcp-admin backup verify $(sudo find /var/backups/erlmcp -name '*.backup' | head -n 1)",
+    )
     cluster_id = site.check_one_cluster()
 
     (empty,) = guides.blocks("operations/recovery.md", "sh", "Emptying a data directory")

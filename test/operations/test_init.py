@@ -209,7 +209,10 @@ def test_steps_of_a_restore_with_packs(tmp_path):
     output = init(tmp_path, "team", "--restore", backup).stdout
     staging = "/var/backups/erlmcp-restore"
     for number, option in (1, ""), (2, " --packs-only"), (3, " --packs-only"):
-        assert f"tar -C '{backup.parent}/' -cf - -- my.backup {packs} | ssh 192.0.2.{number} " in output
+        assert (
+            f"tar -C '{backup.parent}/' -cf - -- my.backup {packs} | ssh 192.0.2.{number} "
+            in output
+        )
         restore = f"sudo erlmcp-admin restore {staging}/my.backup{option} && sudo rm -r {staging}"
         assert f'ssh 192.0.2.{number} "{restore}"' in output
     assert output.index("--packs-only") < output.index("systemctl enable")

@@ -1,5 +1,6 @@
 """Backups have users' files. See doc/operations/backups.md."""
 
+import hashlib
 import os
 import pathlib
 import shutil
@@ -36,9 +37,8 @@ def run(user, code, server="u"):
     return " ".join(item["text"] for item in response["result"]["content"])
 
 
-def save(user, text, server="u", padding=0):
-    code = f"open('notes', 'w').write('{text}'); open('more', 'w').write('x' * {padding})"
-    assert run(user, code, server).startswith("ok")
+def save(user, text, server="u"):
+    assert run(user, f"open('notes', 'w').write('{text}')", server).startswith("ok")
 
 
 def visit(user, node):
@@ -330,6 +330,25 @@ def test_backup_without_packs(history, tmp_path):
     assert "typo: No such file or directory" in refusal.stderr
 
 
+def plant_pack(node, contents):
+    """Replace the pack of one home, much sooner than a node would. pack_file.h has the format."""
+    source, time_ms = "a" * 24, time.time_ns() // 1000000
+    fields = (
+        f"source {source}\nserver u\nuser ann\nowner 01{'b' * 30}\nnode {node.name}\ndisk 1\n"
+        f"entry {'c' * 24}\nremoval 0\nrank 1\nkind aside\ngeneration 0\ntime {time_ms}\n"
+        "stopped 1\nfingerprint 0\n"
+    )
+    covered = fields.encode().ljust(2048 - 86, b"\n") + contents
+    digest = hashlib.sha256(covered).hexdigest()
+    store = pathlib.Path(node.data, "homes/.packs")
+    store.mkdir(parents=True, exist_ok=True)
+    for previous in store.glob(f"{source}-*"):
+        previous.unlink()
+    path = store / f"{source}-{time_ms}-{digest[:8]}.pack"
+    path.write_bytes(f"erlmcp-pack 1\nsha256 {digest}\n".encode() + covered)
+    return path
+
+
 def test_retention_and_room(tmp_path):
     """packs leave with their backups, give way to newer ones, and never cost the backup itself"""
     directory, mib = tmp_path / "backups", 1 << 20
@@ -337,11 +356,9 @@ def test_retention_and_room(tmp_path):
     with cluster(1) as lab:
         (node,) = lab.serve("u", "c", "s").nodes
         stamp = pathlib.Path(node.data, "last-backup")
-        ann = team.User(node, "ann").initialize()
 
         def write(text, padding=0):
-            save(ann, text, padding=padding)
-            wait_packed([node], text)
+            plant_pack(node, text.encode() + bytes(padding))
 
         def kept(*texts):
             return [text for text in texts if packs_with(directory, text)]
@@ -357,6 +374,11 @@ def test_retention_and_room(tmp_path):
         os.truncate(pack, 100)
         assert "1 of them new" in back_up(node, directory)[1]
         assert packs_with(directory, "version 3") == [pack]
+
+        damaged = plant_pack(node, b"version 4")
+        damaged.write_bytes(damaged.read_bytes() + b"!")
+        assert "it is damaged" in back_up(node, directory, keep=1, code=1)[1]
+        assert kept("version 2", "version 3", "version 4") == ["version 3"]
 
         mount = ["mount", "-t", "tmpfs", "-o", "size=16m", "none", directory]
         if subprocess.run(mount, check=False, timeout=60).returncode != 0:

@@ -224,7 +224,7 @@ static int unpack_own(const char *homes, const struct pack_info *info,
 		return EEXIST;
 	/* No server may start in a home that was set aside. */
 	if (info->kind == PACK_KIND_ASIDE && !text_starts_with(entry, HOME_WITHHELD_PREFIX))
-		memcpy(entry, HOME_ASIDE_PREFIX, sizeof HOME_ASIDE_PREFIX - 1);
+		memcpy(entry, HOME_SET_ASIDE_PREFIX, sizeof HOME_SET_ASIDE_PREFIX - 1);
 	/* A node that has run without its data has given its shared servers empty homes. */
 	if (info->kind == PACK_KIND_SHARED && error == 0 && rank == 0)
 		(void)home_entry_discard(path, discarded);
