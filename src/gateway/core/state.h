@@ -75,6 +75,7 @@ struct gateway {
 	struct telemetry *telemetry; /* NULL if disabled or closed */
 	struct audit_log *audit;
 	struct placement_table *placements;
+	struct copy_service *copies; /* NULL if the node cannot have homes */
 	struct queue notice_outboxes;
 	struct queue catalog_syncs;
 	struct catalog_changes *changes;

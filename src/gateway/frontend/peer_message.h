@@ -18,7 +18,7 @@ enum peer_handler {
 	PEER_HANDLER_ADVERTISEMENT, /* gateway/placement/policy.c */
 	PEER_HANDLER_ASSIGNMENT,    /* gateway/placement/placement.c */
 	PEER_HANDLER_HOME,          /* gateway/placement/home_search.c */
-	PEER_HANDLER_COPY,          /* gateway/placement/copy_keeper.c */
+	PEER_HANDLER_COPY,          /* gateway/placement/copy_transfer.c */
 	PEER_HANDLER_CHANGE,        /* gateway/revision/change.c */
 	PEER_HANDLER_FILES,         /* gateway/revision/files.c */
 	PEER_HANDLER_FAILURES,      /* node/feature/account/failure_search.c */

@@ -36,6 +36,7 @@ enum node_request_type {
 	TO_NODE_REVISION,        /* the revision in force, as its entry in revision_history() */
 	TO_NODE_CHANGE_PROGRESS, /* JSON with the "id" of an `apply`, and its "progress" */
 	TO_NODE_PREREQUISITES,   /* struct prerequisites */
+	TO_NODE_COPY_COUNTS,     /* struct copy_counts */
 	TO_NODE_REVIEW,          /* a pointer to a struct review; one at a time */
 
 	/* Queries for an HTTP response. The reply is its body, and the code is its status. */

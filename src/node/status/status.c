@@ -118,6 +118,7 @@ void node_status_json(struct node *n, struct buf *b)
 	    .upstream_config = &n->upstream_config,
 	    .key_rotation = n->rollout.prerequisites.key_rotation,
 	    .link_errors = link_errors,
+	    .copy_counts = n->copy_counts,
 	    .catalog_status = n->catalog_status,
 	    .drain = n->drain.phase == DRAIN_OFF ? NULL : &n->drain.status,
 	    .drain_deadline_us = n->drain.deadline_us,

@@ -64,6 +64,7 @@ struct status_extra {
 	const struct upstream_config_report *upstream_config; /* may be NULL */
 	const char *key_rotation; /* when older secrets keys can be deleted; may be NULL */
 	json_t *link_errors;      /* see link_watch_errors(); may be NULL */
+	struct copy_counts copy_counts;
 	json_t *catalog_status;   /* see upstream_set_catalog_status(); may be NULL */
 	/* Latest report from each member, or NULL, in the same order as in the cluster status. */
 	const struct core_report *reports[MEMBERS_MAX];

@@ -1,0 +1,91 @@
+#include "upstream/home_processes.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "upstream/catalog.h"
+#include "upstream/config/config.h"
+#include "upstream/instance/home_use.h"
+#include "upstream/instance/instance.h"
+#include "upstream/instance/state.h"
+#include "upstream/process/confinement.h"
+#include "upstream/process/disk_quota.h"
+#include "upstream/provider.h"
+#include "upstream/home_disk.h"
+
+bool upstream_set_has_home_directory(const struct upstream_set *set)
+{
+	return set->options.sandbox.homes != NULL && set->options.sandbox.homes[0] != '\0' &&
+	       set->options.sandbox.abi != 0;
+}
+
+const struct provider *upstream_set_find_shared_home(const struct upstream_set *set,
+                                                     const char *name)
+{
+	const struct upstream *up =
+	    (const struct upstream *)upstream_set_find(set, name, strlen(name));
+
+	if (up == NULL || up->config->sandbox == NULL || up->config->scope != UPSTREAM_SCOPE_NODE)
+		return NULL;
+	return &up->provider;
+}
+
+bool upstream_find_movable_home(const struct provider *provider, const char *principal,
+                                struct home_name *ret)
+{
+	const struct upstream *up = (const struct upstream *)provider;
+	bool is_cluster_wide;
+
+	if (!provider_is_upstream(provider) || up->config->sandbox == NULL)
+		return false;
+	is_cluster_wide = up->config->scope == UPSTREAM_SCOPE_CLUSTER;
+	if (up->config->scope == UPSTREAM_SCOPE_NODE || (!is_cluster_wide && principal[0] == '\0'))
+		return false;
+	disk_quota_owner(up, is_cluster_wide ? NULL : principal, ret->owner);
+	(void)snprintf(ret->server, sizeof ret->server, "%s", up->config->name);
+	return true;
+}
+
+/* Return the ID of the entry in which an instance runs or is about to, as a new reference, or NULL.
+ */
+static json_t *find_entry(const struct instance *inst)
+{
+	if (instance_is_queued(inst))
+		return confinement_home_id(inst->upstream, instance_get_owner(inst));
+	return instance_is_running(inst) ? json_incref(inst->home_id) : NULL;
+}
+
+enum home_activity upstream_set_find_home_activity(const struct upstream_set *set,
+                                                   const char *entry)
+{
+	enum home_activity activity = HOME_STOPPED;
+
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
+		QUEUE_EACH (const struct instance, inst, &up->instances, link) {
+			json_auto_t *id = find_entry(inst);
+
+			if (id == NULL || strcmp(json_string_value(id), entry) != 0)
+				continue;
+			if (!queue_empty(&inst->calls))
+				return HOME_BUSY;
+			activity = HOME_IDLE;
+		}
+	}
+	return activity;
+}
+
+size_t upstream_set_vacate_homes(struct upstream_set *set)
+{
+	size_t n = 0;
+
+	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
+		QUEUE_EACH (struct instance, inst, &up->instances, link) {
+			if (inst->state == INSTANCE_STOPPED || !instance_has_movable_home(inst))
+				continue;
+			if (instance_home_is_closed(inst))
+				instance_retire(inst);
+			n += inst->state != INSTANCE_STOPPED;
+		}
+	}
+	return n;
+}
