@@ -10,6 +10,7 @@
 #include "erlang/net/net.h"
 #include "gateway/catalog/upstream_config.h"
 #include "gateway/frontend/frontend.h"
+#include "gateway/placement/copy_service.h"
 #include "lib/control/server.h"
 #include "lib/os/sd_notify.h"
 #include "node/api/host.h"

@@ -15,6 +15,7 @@ struct audit_log;
 struct auth_state;
 struct call_table;
 struct catalog_changes;
+struct copy_service;
 struct digest_key_loader;
 struct listeners;
 struct placement_table;

@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "gateway/placement/copy_service.h"
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "node/health/health.h"
