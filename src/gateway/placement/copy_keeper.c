@@ -347,20 +347,18 @@ static void note_if_moved(const struct home *home, const struct home_row *row)
 static bool classify(struct home *home, struct home_row *ret)
 {
 	const struct home_table *table = home->keeper->table;
-	const char *original;
+	const bool has_row = home->role != ROLE_SHARED && home_table_find(table, &home->name, ret);
 	uint64_t generation = 0;
 
 	if (home->role == ROLE_SHARED)
 		return true;
-	if (home->role != ROLE_ASIDE && home_table_find(table, &home->name, ret)) {
-		original = find_original(home->keeper, ret);
-		if (original == NULL || strcmp(original, home->entry) != 0) {
-			note_if_moved(home, ret);
-			return false;
-		}
+	if (has_row && find_home_of_row(home->keeper, ret) == home) {
 		home->role = ROLE_ORIGINAL;
 		home->has_copy = !home_table_is_gone(table, ret->copy.disk);
 		generation = ret->generation;
+	} else if (has_row && home->role != ROLE_ASIDE) {
+		note_if_moved(home, ret);
+		return false;
 	} else if (home->role == ROLE_ORIGINAL ||
 	           home_table_covers_entry(table, &home->name, home->rank) ||
 	           home_table_covers_pack(table, &home->name, home->removal_ms, UINT64_MAX)) {
@@ -595,7 +593,7 @@ static enum pack_kind kind_of(const struct home *home)
 		return PACK_KIND_SHARED;
 	if (home->role == ROLE_ASIDE)
 		return PACK_KIND_ASIDE;
-	return home_owner_is_principal(home->name.owner) ? PACK_KIND_USER : PACK_KIND_CLUSTER;
+	return home_owner_is_user(home->name.owner) ? PACK_KIND_USER : PACK_KIND_CLUSTER;
 }
 
 static bool needs_pack(struct home *home)
@@ -831,18 +829,19 @@ bool copy_keeper_is_leaving(const struct copy_keeper *keeper)
 	return keeper->is_leaving;
 }
 
-/* A home without a row cannot move, so it is served to the end. */
+/* A home without a row cannot move, nor can one that stands in, so they are served to the end. */
 enum copy_access copy_keeper_find_access(const struct copy_keeper *keeper,
-                                         const struct home_name *name, const char *entry)
+                                         const struct home_name *name)
 {
-	const struct home *home = entry[0] == '\0' ? NULL : find_home(keeper, entry, name);
+	const struct home_place self = home_table_self(keeper->table);
+	const struct home *home = NULL;
 	struct home_row row;
-	const bool has_row = home_table_find(keeper->table, name, &row);
-	const bool is_here =
-	    has_row ? row.original.disk == home_table_self(keeper->table).disk : home != NULL;
+	bool is_here = home_report_find_rank(home_report_of(keeper->gateway), name) != 0;
 
-	if (has_row && row.is_packed)
-		home = find_home(keeper, "", name);
+	if (home_table_find(keeper->table, name, &row)) {
+		home = find_home_of_row(keeper, &row);
+		is_here = row.original.disk == self.disk || (is_here && row.stand_in == self.member);
+	}
 	if (home != NULL && home->handover != HANDOVER_OPEN)
 		return home->handover == HANDOVER_HELD ? COPY_ACCESS_HELD : COPY_ACCESS_CLOSED;
 	return keeper->is_leaving && !is_here ? COPY_ACCESS_ELSEWHERE : COPY_ACCESS_OPEN;
@@ -854,7 +853,7 @@ const char *copy_keeper_find_obstacle(const struct copy_keeper *keeper, const st
 	const struct home *home = find_home_of_row(keeper, row);
 
 	if (!is_patient && find_original(keeper, row) == NULL)
-		return "its directory is not where servers use it";
+		return "its directory is missing from this disk";
 	if (home == NULL)
 		return NULL;
 	if (home->packing.count >= FAILURES_TO_REPORT)

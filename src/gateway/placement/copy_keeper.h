@@ -70,9 +70,9 @@ void copy_keeper_set_leaving(struct copy_keeper *keeper, bool is_leaving);
 bool copy_keeper_is_leaving(const struct copy_keeper *keeper);
 /* Return whether the node is leaving, or any handover has yet to end. */
 bool copy_keeper_has_handovers(const struct copy_keeper *keeper);
-/* See copies_find_access(). entry is the ID that the home has on this node, or "" if unknown. */
+/* See copies_find_access(). */
 enum copy_access copy_keeper_find_access(const struct copy_keeper *keeper,
-                                         const struct home_name *name, const char *entry);
+                                         const struct home_name *name);
 /* Return why the original of row, which is on this disk, cannot be handed over, as a static phrase,
  * or else NULL. With is_patient, it may be that the disk's report has yet to find it. */
 const char *copy_keeper_find_obstacle(const struct copy_keeper *keeper, const struct home_row *row,

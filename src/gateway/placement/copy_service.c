@@ -268,15 +268,12 @@ void copies_on_home_used(struct gateway *gw, const char *entry, const char *shar
 enum copy_access copies_find_access(const struct gateway *gw, const struct provider *provider,
                                     const char *principal)
 {
-	char entry[HOME_ENTRY_ID_SIZE];
 	struct home_name name;
 
 	if (gw->copies == NULL || !copy_keeper_has_handovers(gw->copies->keeper) ||
 	    !upstream_find_movable_home(provider, principal, &name))
 		return COPY_ACCESS_OPEN;
-	if (!home_disk_find_id(provider, principal, entry))
-		entry[0] = '\0';
-	return copy_keeper_find_access(gw->copies->keeper, &name, entry);
+	return copy_keeper_find_access(gw->copies->keeper, &name);
 }
 
 struct copy_counts copies_count(const struct gateway *gw)
@@ -416,8 +413,6 @@ static void count_other_entries(const struct copy_service *service, struct progr
 	while ((entry = home_report_next(report, &position)) != NULL) {
 		const char *server = entry->name.server;
 
-		if (home_table_covers_entry(service->table, &entry->name, entry->rank))
-			continue;
 		if (server[0] == '\0') {
 			add_obstacle(progress, server, entry->user,
 			             "nobody has used it since 0.10.0, so its server is unknown");

@@ -297,6 +297,11 @@ const struct home_entry *home_report_find_original(const struct home_report *rep
 	return node_of(report)->has_entry && row->rank == world.entry.rank ? &world.entry : NULL;
 }
 
+int64_t home_report_find_rank(const struct home_report *report, const struct home_name *)
+{
+	return node_of(report)->has_entry ? world.entry.rank : 0;
+}
+
 const struct home_entry *home_report_next(const struct home_report *report, size_t *position)
 {
 	return (*position)++ == 0 && node_of(report)->has_entry ? &world.entry : NULL;
