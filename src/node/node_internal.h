@@ -112,7 +112,7 @@ struct node {
 	struct tls_watch tls;
 	char files_status[ALARM_TEXT_MAX];             /* from TO_NODE_FILES_STATUS */
 	struct upstream_config_report upstream_config; /* latest copy from the HTTP thread */
-	struct copy_counts copy_counts; /* likewise */
+	struct copy_counts copy_counts;                /* likewise */
 	json_t *catalog_status;                        /* likewise; owned; may be NULL */
 	struct review *review;                         /* lent by the HTTP thread; or NULL */
 	struct {

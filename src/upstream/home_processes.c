@@ -1,6 +1,5 @@
 #include "upstream/home_processes.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "upstream/catalog.h"
@@ -9,9 +8,6 @@
 #include "upstream/instance/instance.h"
 #include "upstream/instance/state.h"
 #include "upstream/process/confinement.h"
-#include "upstream/process/disk_quota.h"
-#include "upstream/provider.h"
-#include "upstream/home_disk.h"
 
 bool upstream_set_has_home_directory(const struct upstream_set *set)
 {
@@ -28,22 +24,6 @@ const struct provider *upstream_set_find_shared_home(const struct upstream_set *
 	if (up == NULL || up->config->sandbox == NULL || up->config->scope != UPSTREAM_SCOPE_NODE)
 		return NULL;
 	return &up->provider;
-}
-
-bool upstream_find_movable_home(const struct provider *provider, const char *principal,
-                                struct home_name *ret)
-{
-	const struct upstream *up = (const struct upstream *)provider;
-	bool is_cluster_wide;
-
-	if (!provider_is_upstream(provider) || up->config->sandbox == NULL)
-		return false;
-	is_cluster_wide = up->config->scope == UPSTREAM_SCOPE_CLUSTER;
-	if (up->config->scope == UPSTREAM_SCOPE_NODE || (!is_cluster_wide && principal[0] == '\0'))
-		return false;
-	disk_quota_owner(up, is_cluster_wide ? NULL : principal, ret->owner);
-	(void)snprintf(ret->server, sizeof ret->server, "%s", up->config->name);
-	return true;
 }
 
 /* Return the ID of the entry in which an instance runs or is about to, as a new reference, or NULL.

@@ -5,7 +5,6 @@
 
 #include <stddef.h>
 
-struct home_name;
 struct provider;
 struct upstream_set;
 
@@ -18,11 +17,6 @@ bool upstream_set_has_home_directory(const struct upstream_set *set);
 /* Return the "shared" upstream with this name if it has a sandbox, or else NULL. */
 const struct provider *upstream_set_find_shared_home(const struct upstream_set *set,
                                                      const char *name);
-
-/* Store the name of the home in which the principal's instances of provider run, or those of a
- * "cluster" server. Returns false if they have no home that can move to another node. */
-bool upstream_find_movable_home(const struct provider *provider, const char *principal,
-                                struct home_name *ret);
 
 /* Return what happens in the entry with this ID. Takes time linear in the number of instances. */
 enum home_activity upstream_set_find_home_activity(const struct upstream_set *set,

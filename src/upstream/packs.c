@@ -809,7 +809,7 @@ static void decide_on_packing(struct job *job)
 		job->result.outcome = PACK_UNCHANGED;
 		report_latest(job, latest);
 	} else if (!has_failed(job) && latest == NULL && job->scan.n_files == 0 &&
-	           !job->was_unpacked && job->order.info.generation == 0) {
+	           !job->was_unpacked && job->order.info.rank == 0) {
 		job->result.outcome = PACK_NO_FILES;
 	}
 	if (job->result.outcome != PACK_DONE || job->only_checks) {

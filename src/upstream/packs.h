@@ -28,7 +28,7 @@ struct upstream_set;
 enum pack_outcome {
 	PACK_DONE,
 	PACK_UNCHANGED, /* the home is as in its latest pack */
-	PACK_NO_FILES,  /* the home has none of a user's files, and no pack */
+	PACK_NO_FILES,  /* the home has never been seen with a user's files */
 	PACK_NOT_FOUND, /* there is no such entry or pack */
 	PACK_EXISTS,    /* the entry to unpack into is already there */
 	PACK_TOO_LARGE, /* in bytes, files, depth or time */

@@ -20,8 +20,8 @@ static void delete_pack(struct copy_holder *holder, const struct pack_info *pack
 	pack_store_delete(holder->store, pack->name, on_deleted, holder);
 }
 
-/* The store itself replaces the packs of one source. A stopped instance's pack cannot be torn, so it
- * waits for another such pack. */
+/* The store itself replaces the packs of one source. A stopped instance's pack cannot be torn, so
+ * it waits for another such pack. */
 static bool has_successor(const struct copy_holder *holder, const struct pack_info *pack,
                           const struct home_row *row)
 {
@@ -67,8 +67,8 @@ void copy_holder_begin_sweep(struct copy_holder *holder)
 	holder->is_sweeping = true;
 }
 
-/* The list has no order, so the sweep may miss a pack when another is added or deleted. The next one
- * finds it. */
+/* The list has no order, so the sweep may miss a pack when another is added or deleted. The next
+ * one finds it. */
 void copy_holder_tick(struct copy_holder *holder)
 {
 	const size_t end = holder->position + PACKS_PER_TICK;

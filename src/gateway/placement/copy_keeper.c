@@ -75,10 +75,10 @@ struct home {
 	struct failures packing;
 	struct failures copying;
 	struct copy copy;
-	struct copy sent;   /* what `copy` becomes if the transfer succeeds */
+	struct copy sent; /* what `copy` becomes if the transfer succeeds */
 	char sent_pack[PACK_NAME_SIZE];
-	bool has_copy;      /* its row names one that is not gone */
-	int64_t behind_us;  /* since when the copy may lack changes, or COPY_NEVER */
+	bool has_copy;     /* its row names one that is not gone */
+	int64_t behind_us; /* since when the copy may lack changes, or COPY_NEVER */
 	bool is_too_large;
 
 	enum handover handover;
@@ -108,7 +108,7 @@ struct copy_keeper {
 	struct queue work; /* homes that may have a step to take, visited in turn */
 	size_t n_work;
 	enum survey survey;
-	size_t position; /* of the survey */
+	size_t position;            /* of the survey */
 	const struct home *packing; /* or NULL */
 	int64_t rested_us;          /* when the rest after the latest packs is over */
 	unsigned writes;
@@ -256,7 +256,8 @@ bool copy_keeper_is_predecessor(const struct copy_keeper *keeper, const struct h
 {
 	char key[HOME_DELETION_KEY_SIZE];
 
-	if (json_object_get(keeper->moved, home_deletion_key(&entry->name, entry->rank, key)) != NULL)
+	if (json_object_get(keeper->moved, home_deletion_key(&entry->name, entry->rank, key)) !=
+	    NULL)
 		return true;
 	return entry->rank == row->former_rank && !row->has_set_aside && !row->may_return &&
 	       row->loss != HOME_LOSS_TOTAL;
@@ -339,7 +340,8 @@ static void note_if_moved(const struct home *home, const struct home_row *row)
 	if (home->handover == HANDOVER_MOVING && row->original.disk == home->copy.place.disk &&
 	    row->former_rank == home->rank)
 		(void)json_object_set_new(home->keeper->moved,
-		                          home_deletion_key(&home->name, home->rank, key), json_true());
+		                          home_deletion_key(&home->name, home->rank, key),
+		                          json_true());
 }
 
 /* Read the home's row, and bring its role up to date. Returns false if it is no longer to be
@@ -466,8 +468,8 @@ static const struct home_member *find_holder(const struct home *home, struct hom
 	return member;
 }
 
-/* Return the member that is to have the home's copy, or NULL. The homes spread evenly, and one whose
- * transfers fail tries each member in turn. */
+/* Return the member that is to have the home's copy, or NULL. The homes spread evenly, and one
+ * whose transfers fail tries each member in turn. */
 static const struct home_member *choose_holder(const struct home *home, const struct home_row *row,
                                                bool has_changes)
 {
@@ -477,7 +479,8 @@ static const struct home_member *choose_holder(const struct home *home, const st
 	size_t n;
 	const struct home_member *members = home_table_members(keeper->table, &n);
 	const struct home_member *holder = find_holder(home, home->copy.place, has_changes);
-	const uint32_t hash = fnv32_text(fnv32_text(FNV32_BASIS, row->name.owner), row->name.server);
+	const uint32_t hash =
+	    fnv32_text(fnv32_text(FNV32_BASIS, row->name.owner), row->name.server);
 
 	if (holder == NULL)
 		holder = find_holder(home, row->copy, has_changes);
@@ -536,7 +539,8 @@ static void record_failure(struct home *home, struct failures *failures, const c
 
 static enum home_activity find_activity(const struct home *home)
 {
-	return upstream_set_find_home_activity(home->keeper->gateway->config.upstreams, home->entry);
+	return upstream_set_find_home_activity(home->keeper->gateway->config.upstreams,
+	                                       home->entry);
 }
 
 static void record_pack(struct home *home, const struct pack_info *pack)
@@ -545,13 +549,15 @@ static void record_pack(struct home *home, const struct pack_info *pack)
 	const bool is_running = is_locked || find_activity(home) != HOME_STOPPED;
 
 	copy_schedule_finish(&home->schedule, home->began_us, now_us(home->keeper), is_running);
-	home->is_final = home->handover == HANDOVER_CLOSED && home->schedule.changed_us == COPY_NEVER;
+	home->is_final =
+	    home->handover == HANDOVER_CLOSED && home->schedule.changed_us == COPY_NEVER;
 	home->is_too_large = false;
 	home->packing.retry_us = now_us(home->keeper) + RETRY_US;
 	/* A process that has been stopped has a moment to exit. */
 	if (home->handover == HANDOVER_CLOSED && is_locked &&
 	    now_us(home->keeper) - home->schedule.used_us > EXIT_US)
-		record_failure(home, &home->packing, "a process that erlmcp cannot stop uses it", "");
+		record_failure(home, &home->packing, "a process that erlmcp cannot stop uses it",
+		               "");
 	else if (home->handover != HANDOVER_CLOSED || home->is_final)
 		home->packing.count = 0;
 }
@@ -701,7 +707,8 @@ static bool send_missing_pack(struct home *home, const struct home_row *row,
 	offer.bytes = pack->bytes;
 	memcpy(offer.pack, pack->name, sizeof offer.pack);
 	memcpy(home->sent_pack, pack->name, sizeof home->sent_pack);
-	if (is_serving(keeper, holder) && copy_link_send(keeper->link, holder->process, &offer, home))
+	if (is_serving(keeper, holder) &&
+	    copy_link_send(keeper->link, holder->process, &offer, home))
 		begin_step(home);
 	return true;
 }
@@ -744,7 +751,8 @@ static bool update_copy(struct home *home, struct home_row *row)
 	}
 	if (send_missing_pack(home, row, holder, newest))
 		return false;
-	if (row->copy.member != home->copy.place.member || row->copy.disk != home->copy.place.disk) {
+	if (row->copy.member != home->copy.place.member ||
+	    row->copy.disk != home->copy.place.disk) {
 		row->copy = home->copy.place;
 		if (begin_write(home))
 			home_table_write(keeper->table, row, on_written, home);
@@ -840,7 +848,8 @@ enum copy_access copy_keeper_find_access(const struct copy_keeper *keeper,
 
 	if (home_table_find(keeper->table, name, &row)) {
 		home = find_home_of_row(keeper, &row);
-		is_here = row.original.disk == self.disk || (is_here && row.stand_in == self.member);
+		is_here =
+		    row.original.disk == self.disk || (is_here && row.stand_in == self.member);
 	}
 	if (home != NULL && home->handover != HANDOVER_OPEN)
 		return home->handover == HANDOVER_HELD ? COPY_ACCESS_HELD : COPY_ACCESS_CLOSED;
@@ -966,8 +975,9 @@ struct copy_counts copy_keeper_count(const struct copy_keeper *keeper)
 		if (home->is_too_large)
 			counts.uncopied++;
 		else if (needs_copies)
-			counts.uncopied += !home->has_copy ||
-			                   copy_schedule_is_late(&home->schedule, home->behind_us, now);
+			counts.uncopied +=
+			    !home->has_copy ||
+			    copy_schedule_is_late(&home->schedule, home->behind_us, now);
 	}
 	return counts;
 }

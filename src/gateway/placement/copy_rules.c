@@ -51,8 +51,9 @@ enum copy_urgency copy_schedule_urgency(const struct copy_schedule *schedule, in
 	const int64_t gap_us = MAX(GAP_PER_COST * schedule->cost_us, period_us / PACKS_PER_PERIOD);
 	const bool is_idle =
 	    now_us - schedule->used_us >= stretch(schedule, period_us / IDLE_PER_PERIOD);
-	const bool has_rested = schedule->packed_us == 0 ||
-	                        now_us - schedule->packed_us >= MIN(gap_us, IDLE_GAP_MAX * period_us);
+	const bool has_rested =
+	    schedule->packed_us == 0 ||
+	    now_us - schedule->packed_us >= MIN(gap_us, IDLE_GAP_MAX * period_us);
 
 	if (now_us < schedule->changed_us)
 		return COPY_NOT_DUE;
@@ -117,7 +118,8 @@ const struct pack_info *copy_find_pack(const struct pack_store *store, const str
 	while ((pack = copy_next_pack(store, &row->name, pack)) != NULL) {
 		if (!row->is_packed && pack->generation != row->generation)
 			continue;
-		if (pack_info_predates(pack, row->removal_ms) || (stopped_only && !pack->is_stopped))
+		if (pack_info_predates(pack, row->removal_ms) ||
+		    (stopped_only && !pack->is_stopped))
 			continue;
 		if (newest == NULL ||
 		    copy_version_is_newer(copy_version_of(pack), copy_version_of(newest)))

@@ -46,8 +46,8 @@ enum copy_urgency copy_schedule_urgency(const struct copy_schedule *schedule, in
  * for an idle home, and sixty for any. behind_us may be COPY_NEVER. */
 bool copy_schedule_is_late(const struct copy_schedule *schedule, int64_t behind_us, int64_t now_us);
 
-/* The order of the packs of one user and server. Clocks are compared only within a generation, whose
- * packs all come from one disk. */
+/* The order of the packs of one user and server. Clocks are compared only within a generation,
+ * whose packs all come from one disk. */
 struct copy_version {
 	uint64_t generation;
 	int64_t time_ms;

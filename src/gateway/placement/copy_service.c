@@ -13,6 +13,7 @@
 #include "lib/base/json_text.h"
 #include "replication/store/store.h"
 #include "upstream/home_processes.h"
+#include "upstream/homes.h"
 
 enum {
 	REPORT_US = 1000000, /* between counts, announcements and surveys */
@@ -36,9 +37,9 @@ struct copy_service {
 	int64_t load_us; /* when to list the disk next; COPY_NEVER while that is in progress */
 	bool has_load_failed;
 	int64_t loading_us; /* when the latest listing began */
-	int64_t listed_us; /* likewise for the latest that succeeded */
-	json_t *listed;    /* its homes as [SERVER, USER], but not the "shared" ones; may be NULL */
-	int64_t used_us;   /* when such a home was last used, or 0 */
+	int64_t listed_us;  /* likewise for the latest that succeeded */
+	json_t *listed;  /* its homes as [SERVER, USER], but not the "shared" ones; may be NULL */
+	int64_t used_us; /* when such a home was last used, or 0 */
 
 	uint64_t changes; /* of the table, when the latest survey began */
 	int64_t surveyed_us;
@@ -270,9 +271,9 @@ enum copy_access copies_find_access(const struct gateway *gw, const struct provi
 {
 	struct home_name name;
 
-	if (gw->copies == NULL || !copy_keeper_has_handovers(gw->copies->keeper) ||
-	    !upstream_find_movable_home(provider, principal, &name))
+	if (gw->copies == NULL || !copy_keeper_has_handovers(gw->copies->keeper))
 		return COPY_ACCESS_OPEN;
+	upstream_home_name(provider, principal, &name);
 	return copy_keeper_find_access(gw->copies->keeper, &name);
 }
 
@@ -306,10 +307,11 @@ json_t *copies_list(const struct gateway *gw, const char *original)
 		    (original[0] != '\0' && row.original.member != home_member_id(original)))
 			continue;
 		(void)json_array_append_new(
-		    list, json_pack("{s:o, s:o, s:o, s:o, s:I}", "server", json_text(row.name.server),
-		                    "user", json_text(row.user), "owner", json_text(row.name.owner),
-		                    "original", json_text(member == NULL ? "" : member->name),
-		                    "time_ms", (json_int_t)pack->time_ms));
+		    list,
+		    json_pack("{s:o, s:o, s:o, s:o, s:I}", "server", json_text(row.name.server),
+		              "user", json_text(row.user), "owner", json_text(row.name.owner),
+		              "original", json_text(member == NULL ? "" : member->name), "time_ms",
+		              (json_int_t)pack->time_ms));
 	}
 	return list;
 }
@@ -330,9 +332,9 @@ static void add_obstacle(struct progress *progress, const char *server, const ch
                          const char *cause)
 {
 	if (progress->blocked++ < OBSTACLES_MAX)
-		(void)json_array_append_new(progress->obstacles,
-		                            json_pack("{s:o, s:o, s:s}", "server", json_text(server),
-		                                      "user", json_text(user), "cause", cause));
+		(void)json_array_append_new(
+		    progress->obstacles, json_pack("{s:o, s:o, s:s}", "server", json_text(server),
+		                                   "user", json_text(user), "cause", cause));
 }
 
 static bool is_patient(const struct copy_service *service)
@@ -356,9 +358,9 @@ static void count_copy(const struct copy_service *service, const struct home_row
 {
 	const struct home_member *original =
 	    home_table_find_member(service->table, row->original.member);
-	const bool is_original_serving = original != NULL && original->disk == row->original.disk &&
-	                              frontend_process_is_available(service->gateway->frontend,
-	                                                            original->process);
+	const bool is_original_serving =
+	    original != NULL && original->disk == row->original.disk &&
+	    frontend_process_is_available(service->gateway->frontend, original->process);
 	const bool is_elsewhere = row->copy.disk != home_table_self(service->table).disk &&
 	                          !home_table_is_gone(service->table, row->copy.disk);
 	const char *cause = NULL;
@@ -529,10 +531,10 @@ json_t *copies_hand_over(struct gateway *gw)
 		else
 			measure_without_table(service, &progress);
 	}
-	return json_pack("{s:s, s:I, s:I, s:I, s:I, s:o}", "state", state_of(&progress), "instances",
-	                 (json_int_t)progress.instances, "homes", (json_int_t)progress.homes,
-	                 "copies", (json_int_t)progress.copies, "blocked",
-	                 (json_int_t)progress.blocked, "obstacles", progress.obstacles);
+	return json_pack("{s:s, s:I, s:I, s:I, s:I, s:o}", "state", state_of(&progress),
+	                 "instances", (json_int_t)progress.instances, "homes",
+	                 (json_int_t)progress.homes, "copies", (json_int_t)progress.copies,
+	                 "blocked", (json_int_t)progress.blocked, "obstacles", progress.obstacles);
 }
 
 void copies_cancel_handover(struct gateway *gw)

@@ -34,9 +34,9 @@ void copies_free(struct gateway *gw);
  *              cause is a phrase such as "no other member can take it"
  *   blocked    the number of homes with an obstacle
  *
- * Meanwhile, the node runs only the instances whose homes have yet to move. The handover ends, and the node takes
- * instances again, unless this is repeated within COPY_HANDOVER_LEASE_US. So keep calling it until
- * the member has been removed. */
+ * Meanwhile, the node runs only the instances whose homes have yet to move. The handover ends, and
+ * the node takes instances again, unless this is repeated within COPY_HANDOVER_LEASE_US. So keep
+ * calling it until the member has been removed. */
 json_t *copies_hand_over(struct gateway *gw);
 /* End a handover at once. Homes that have moved stay where they are. */
 void copies_cancel_handover(struct gateway *gw);
@@ -51,14 +51,14 @@ enum copy_access {
 	COPY_ACCESS_ELSEWHERE, /* no process may run in it, and its instances must move */
 };
 
-/* Return that for the principal's home of a provider on this node, which need not exist. principal
- * is "" if it is unknown, and for a "cluster" server. */
+/* Return that for the principal's home of a provider on this node, which need not exist. The
+ * arguments are those of upstream_home_name(). */
 enum copy_access copies_find_access(const struct gateway *gw, const struct provider *provider,
                                     const char *principal);
 
-/* Return a new array of {"server", "user", "owner", "original", "time_ms"}, for the copies that this node
- * holds of the homes on the member named `original`, or on any member if that is "". time_ms is the
- * Unix time at which the copy was packed. */
+/* Return a new array of {"server", "user", "owner", "original", "time_ms"}, for the copies that
+ * this node holds of the homes on the member named `original`, or on any member if that is "".
+ * time_ms is the Unix time at which the copy was packed. */
 json_t *copies_list(const struct gateway *gw, const char *original);
 
 /* The homes whose original is on this node. It is the payload of TO_NODE_COPY_COUNTS. */

@@ -812,11 +812,9 @@ void home_report_recheck(struct home_report *report)
 const struct home_entry *home_report_find_original(const struct home_report *report,
                                                    const struct home_row *row)
 {
-	const struct home_entry *entry = find_entry(report, &row->name, 0);
-
-	if (entry == NULL || entry->rank != row->rank || row->is_packed)
+	if (row->is_packed || row->rank == 0 || row->original.disk != report->disk_id)
 		return NULL;
-	return row->original.disk == report->disk_id ? entry : NULL;
+	return find_entry(report, &row->name, row->rank);
 }
 
 const struct home_entry *home_report_next(const struct home_report *report, size_t *position)

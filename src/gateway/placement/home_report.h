@@ -30,8 +30,8 @@ void home_report_refresh(struct home_report *report);
 /* Decide on all homes again, because a user has been removed. */
 void home_report_recheck(struct home_report *report);
 
-/* Return the entry on this disk that is the unpacked original of row and is under the name at which
- * servers use it, or NULL. Only that entry may be packed. Valid until the loop continues. */
+/* Return the entry on this disk that is the unpacked original of row, or NULL. It is still renamed
+ * if nobody has needed it since it became the original. Valid until the loop continues. */
 const struct home_entry *home_report_find_original(const struct home_report *report,
                                                    const struct home_row *row);
 

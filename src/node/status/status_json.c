@@ -397,11 +397,11 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 	if (x->link_errors != NULL)
 		(void)json_object_set(root, "link_errors", x->link_errors);
 	if (x->copy_counts.homes > 0)
-		(void)json_object_set_new(
-		    root, "homes",
-		    json_pack("{s:o, s:o, s:o}", "count", uint_json(x->copy_counts.homes), "uncopied",
-		              uint_json(x->copy_counts.uncopied), "too_large",
-		              uint_json(x->copy_counts.too_large)));
+		(void)json_object_set_new(root, "homes",
+		                          json_pack("{s:o, s:o, s:o}", "count",
+		                                    uint_json(x->copy_counts.homes), "uncopied",
+		                                    uint_json(x->copy_counts.uncopied), "too_large",
+		                                    uint_json(x->copy_counts.too_large)));
 	if (c->quorum_stalled)
 		(void)json_object_set_new(root, "quorum_stalled", json_true());
 	if (x->http_port_busy)

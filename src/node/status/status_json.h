@@ -66,7 +66,7 @@ struct status_extra {
 	const char *key_rotation; /* when older secrets keys can be deleted; may be NULL */
 	json_t *link_errors;      /* see link_watch_errors(); may be NULL */
 	struct copy_counts copy_counts;
-	json_t *catalog_status;   /* see upstream_set_catalog_status(); may be NULL */
+	json_t *catalog_status; /* see upstream_set_catalog_status(); may be NULL */
 	/* Latest report from each member, or NULL, in the same order as in the cluster status. */
 	const struct core_report *reports[MEMBERS_MAX];
 };

@@ -55,8 +55,8 @@ struct upstream_set_ops {
 	bool (*has_other_node)(void *arg, struct provider *p);
 	/* Return whether all members use home_entry_rank_by_size(). Optional. */
 	bool (*may_rank_by_size)(void *arg);
-	/* A process has started, finished a call or stopped in the home with this ID. shared_server is
-	 * the name of its upstream if that is "shared", or else NULL. Optional. */
+	/* A process has started, finished a call or stopped in the home with this ID. shared_server
+	 * is the name of its upstream if that is "shared", or else NULL. Optional. */
 	void (*on_home_used)(void *arg, const char *entry, const char *shared_server);
 	/* Return whether no process may run in the principal's home, because this node is being
 	 * removed. principal is "" for a "cluster" upstream. Optional. */

@@ -29,7 +29,7 @@ foreach name, directory : {'access_rules': 'access', 'change_queue': 'catalog', 
   'forwarded': 'call', 'journal': 'call', 'quorum_errors': 'call', 'quota': 'limits', 'retention': 'core', 'session': 'core',
   'auth_check': 'auth', 'authzen': 'call', 'journal_faults': 'call', 'sealed_messages': 'core', 'tool_check': 'access',
   'policy_hook': 'call', 'backlog': 'call', 'selection_cache': 'access', 'home_choice': 'placement',
-  'home_rules': 'placement', 'listener': 'transport'}
+  'copies': 'placement', 'home_rules': 'placement', 'listener': 'transport'}
   exe = executable('test_' + name, directory / 'test_' + name + '.c',
     dependencies: [gateway_dep, cmocka_dep], include_directories: [src_inc, test_inc],
     link_args: gateway_test_args.get(name, []))

@@ -14,6 +14,7 @@
 #include "replication/store/store.h"
 #include "testing.h"
 #include "upstream/home_processes.h"
+#include "upstream/homes.h"
 
 enum { NODES = 3, PACKS_MAX = 8, TICK_US = 100000, SECOND_US = 1000000, MINUTE = 60 };
 
@@ -319,10 +320,9 @@ const struct provider *upstream_set_find_shared_home(const struct upstream_set *
 	return NULL;
 }
 
-bool upstream_find_movable_home(const struct provider *, const char *, struct home_name *ret)
+void upstream_home_name(const struct provider *, const char *, struct home_name *ret)
 {
 	*ret = world.entry.name;
-	return true;
 }
 
 bool home_disk_find_id(const struct provider *, const char *, char ret[HOME_ENTRY_ID_SIZE])
@@ -402,7 +402,8 @@ static const struct pack_info *newest_at(const struct node *node)
 {
 	const struct pack_info *newest = NULL;
 
-	for (const struct pack_info *pack = node->packs; pack < node->packs + node->n_packs; pack++) {
+	for (const struct pack_info *pack = node->packs; pack < node->packs + node->n_packs;
+	     pack++) {
 		if (newest == NULL || pack->time_ms > newest->time_ms)
 			newest = pack;
 	}
