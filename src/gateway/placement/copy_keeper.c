@@ -158,7 +158,7 @@ static const char *find_original(const struct copy_keeper *keeper, const struct 
 	if (row->is_packed)
 		return "";
 	entry = home_report_find_original(home_report_of(keeper->gateway), row);
-	return entry == NULL || entry->id[0] == '\0' ? NULL : entry->id;
+	return entry == NULL ? NULL : entry->id;
 }
 
 static struct home *find_home_of_row(const struct copy_keeper *keeper, const struct home_row *row)
@@ -267,11 +267,14 @@ bool copy_keeper_is_predecessor(const struct copy_keeper *keeper, const struct h
  * the source, and so take the place, of those of an original that was here earlier. */
 static void survey_entry(struct copy_keeper *keeper, const struct home_entry *entry)
 {
+	struct home *home = find_home(keeper, entry->id, &entry->name);
 	struct home_row row;
-	struct home *home;
 
-	if (entry->id[0] == '\0' || find_home(keeper, entry->id, &entry->name) != NULL)
+	if (home != NULL) {
+		home->name = entry->name; /* an entry from 0.10.0 gets its server later */
+		home->rank = entry->rank;
 		return;
+	}
 	if (home_table_find(keeper->table, &entry->name, &row) &&
 	    (!entry->is_renamed || copy_keeper_is_predecessor(keeper, entry, &row)))
 		return;

@@ -11,6 +11,7 @@
 #include "gateway/placement/home_rules.h"
 #include "gateway/placement/home_table.h"
 #include "lib/base/alloc.h"
+#include "lib/base/json_text.h"
 #include "replication/store/store.h"
 #include "testing.h"
 #include "upstream/home_processes.h"
@@ -925,6 +926,7 @@ TEST(a_packed_original_is_handed_over_as_it_is)
 	heir = holder();
 	expect_state(first, 10, "done");
 	copies_cancel_handover(&first->gateway);
+	run(15);
 	expect_state(heir, 30, "done");
 	assert_int_not_equal(world.row.original.disk, heir->member->disk);
 	assert_ptr_not_equal(holder(), heir);
