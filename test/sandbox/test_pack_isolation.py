@@ -85,8 +85,8 @@ def test_quota_does_not_count_packs(tmp_path, release):
     # The sticky bit marks a stopped home, for which the monitor measures at once.
     script = f"""mount -t tmpfs -o size=32m none {tmp_path}; cd {tmp_path}
         mkdir -p .packs id/home; ln -s {OWNER} id/owner; chmod +t id
-        head -c 16M /dev/zero >.packs/{PACK}; head -c 10M /dev/zero >id/home/file
-        mkdir -p other/home; ln -s {OWNER} other/owner; head -c 1M /dev/zero >other/home/file"""
+        head -c 16M /dev/zero >.packs/{PACK}; head -c 10M /dev/zero >id/home/$$
+        mkdir -p other/home; ln -s {OWNER} other/owner; head -c 1M /dev/zero >other/home/$$"""
     monitor = ["bash", "-c", 'exec -a erlmcp-quota "$0" "$1" ""', program(release), str(tmp_path)]
     with subprocess.Popen(
         [*with_mounts(script), *monitor], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True

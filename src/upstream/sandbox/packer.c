@@ -143,7 +143,7 @@ static void grant_system(struct ruleset *r)
                                     char *const *argv, int archive_fd, bool unpacks)
 {
 	static struct destinations nowhere = {.policy.offline = true, .cluster_fd = -1};
-	const int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+	const int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
 	char *const env[] = {launcher_format("TAR_OPTIONS=--no-unquote"), NULL};
 
 	if (null_fd < 0 || dup2(unpacks ? archive_fd : null_fd, STDIN_FILENO) < 0 ||
@@ -151,7 +151,6 @@ static void grant_system(struct ruleset *r)
 		launcher_fail("cannot start tar: %s", strerror(errno));
 	grant_system(r);
 	ruleset_grant_private(r, program, false);
-	ruleset_grant_private(r, "/dev/null", true);
 	ruleset_grant_private(r, home, unpacks);
 	supervisor_start(r, &nowhere, argv);
 	(void)setrlimit(RLIMIT_DATA, &(struct rlimit){TAR_MEMORY_MAX, TAR_MEMORY_MAX});
