@@ -305,12 +305,15 @@ static void on_work_done(void *arg)
 		job->next(job);
 }
 
-static void find_thread(struct timer_queue_entry *retry)
+static void find_thread(struct job *job)
 {
-	struct job *job = CONTAINER_OF(retry, struct job, retry);
-
 	if (worker_pool_run(&job->store->workers, work_on_thread, on_work_done, job) != ST_OK)
-		timer_queue_add(job->store->retries, retry);
+		timer_queue_add(job->store->retries, &job->retry);
+}
+
+static void on_retry(struct timer_queue_entry *retry)
+{
+	find_thread(CONTAINER_OF(retry, struct job, retry));
 }
 
 /* Every job begins with this, so that none ends before its caller has returned. work may be NULL.
@@ -319,8 +322,8 @@ static void take_step(struct job *job, step_fn *work, step_fn *next)
 {
 	job->work = work;
 	job->next = next;
-	job->retry.on_expire = find_thread;
-	find_thread(&job->retry);
+	job->retry.on_expire = on_retry;
+	find_thread(job);
 }
 
 static void finish_later(struct job *job)
@@ -660,6 +663,7 @@ static void begin_receive(struct job *job)
 	finish_later(job);
 }
 
+/* NOLINTNEXTLINE(readability-function-size): four describe the chunk, as on the wire */
 void pack_store_receive(struct pack_store *store, const char *name, uint64_t bytes, uint64_t offset,
                         struct bytes_view chunk, pack_done_fn *done, void *arg)
 {

@@ -320,6 +320,7 @@ int pack_file_write(int fd, const void *bytes, size_t len, uint64_t offset)
 
 static int read_named_info(int directory_fd, const char *name, struct pack_info *ret)
 {
+	/* NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions): dirfd() cannot fail on Linux */
 	const int fd = openat(directory_fd, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	int error;
 

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/array.h"
 #include "lib/base/fnv.h"
 #include "upstream/sandbox/package_home.h"
 
@@ -49,8 +50,11 @@ static uint64_t hash_file(const char *path, const struct stat *st)
 {
 	const int64_t fields[] = {st->st_ctim.tv_nsec, st->st_ctim.tv_sec, st->st_mtim.tv_nsec,
 	                          st->st_mtim.tv_sec, st->st_size};
+	uint64_t hash = FNV64_BASIS;
 
-	return fnv64(fnv64(FNV64_BASIS, fields, sizeof fields), path, strlen(path));
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++)
+		hash = fnv64_step(hash, (uint64_t)fields[i]);
+	return fnv64(hash, path, strlen(path));
 }
 
 /* The descriptor keeps a link that has just replaced the file from being followed. */
@@ -154,6 +158,7 @@ static int visit(struct walk *walk, int parent_fd, const char *name)
 		return refuse(walk, "its paths together have more than 64 MiB");
 	if (home_path_is_cache(walk->path))
 		return 0;
+	/* NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions): dirfd() cannot fail on Linux */
 	if (fstatat(parent_fd, name, &st, AT_SYMLINK_NOFOLLOW) != 0)
 		return errno == ENOENT ? 0 : errno;
 	if (S_ISDIR(st.st_mode))

@@ -298,6 +298,8 @@ static void pack(struct ruleset *r, const char *homes, const struct packer_order
 	                          .scan = {.on_member = add_member, .arg = &packing.members}};
 	struct pack_scan after = {0};
 
+	if (entry_fd < 0)
+		fail(errno, "cannot open the home");
 	info->time_ms = MAX(info->time_ms, now_ms());
 	info->is_stopped = !pack_scan_is_in_use(entry);
 	scan_home(entry, &packing.scan);

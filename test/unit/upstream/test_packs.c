@@ -57,9 +57,17 @@ __attribute__((constructor(101))) static void run_as_launcher(int, char **argv)
 		sandbox_launcher_main(argv);
 }
 
+/* Returns "" if the variable is not set. */
+static const char *variable(const char *name)
+{
+	const char *value = getenv(name);
+
+	return value == NULL ? "" : value;
+}
+
 /* If the link ~/free exists, it has the free bytes and inodes of a disk that keeps 420,000 bytes
  * and 200 inodes from packs. The launcher inherits HOME. */
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+/* NOLINTBEGIN(misc-use-internal-linkage,readability-identifier-naming) */
 int __wrap_statfs64(const char *path, struct statfs *ret);
 int __wrap_statfs64(const char *, struct statfs *ret)
 {
@@ -67,14 +75,14 @@ int __wrap_statfs64(const char *, struct statfs *ret)
 	char *end;
 
 	*ret = (struct statfs){0};
-	if (home_fact_read(getenv("HOME"), "free", value) != 0)
+	if (home_fact_read(variable("HOME"), "free", value) != 0)
 		return 0;
 	*ret = (struct statfs){.f_bsize = 1, .f_blocks = 1600000, .f_files = 1600};
 	ret->f_bavail = strtoull(value, &end, 10);
 	ret->f_ffree = strtoull(end, NULL, 10);
 	return 0;
 }
-/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+/* NOLINTEND(misc-use-internal-linkage,readability-identifier-naming) */
 
 static int64_t now_us(void *)
 {
@@ -205,7 +213,7 @@ static void open_node(struct node *node, const char *name)
 {
 	const struct upstream_set_ops ops = {.log = keep_log, .now_us = now_us};
 	const struct upstream_set_options options = {
-	    .sandbox = {.abi = sandbox_abi((unsigned)strtoul(getenv("TEST_ABI"), NULL, 10)),
+	    .sandbox = {.abi = sandbox_abi((unsigned)strtoul(variable("TEST_ABI"), NULL, 10)),
 	                .node = name,
 	                .homes = node->homes}};
 	char reason[UPSTREAM_REASON_MAX];
@@ -233,7 +241,7 @@ static int set_up(void **)
 	assert_int_equal(chdir(top), 0);
 	sh("mkdir -p bin " HOME " " ENTRY "/tmp; echo first >" HOME "/notes; cd " ENTRY
 	   "; ln -s " OWNER " owner; ln -s 5 removal; ln -s memory server; ln -s alice user");
-	use_tar(getenv("TEST_TAR"));
+	use_tar(variable("TEST_TAR"));
 	(void)snprintf(path, sizeof path, ".:%s/" HOME ":%s/bin", top, top);
 	assert_int_equal(setenv("PATH", path, 1), 0);
 	assert_int_equal(setenv("HOME", top, 1), 0);
@@ -257,7 +265,7 @@ TEST_FIXTURE(set_up, tear_down);
 
 BEFORE_ALL_TESTS()
 {
-	if (getenv("TEST_TAR") == NULL || access(getenv("TEST_TAR"), X_OK) != 0)
+	if (access(variable("TEST_TAR"), X_OK) != 0)
 		skip_all_tests("this tar is not installed");
 	if (sandbox_host_problem(sandbox_abi(SANDBOX_ABI_SOCKETS)) != NULL)
 		skip_all_tests("this host has no sandbox");
@@ -300,6 +308,8 @@ TEST(odd_names_links_and_special_files_survive)
 	const struct sockaddr_un address = {AF_UNIX, HOME "/socket"};
 	const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
+	if (fd < 0)
+		abort();
 	assert_int_equal(bind(fd, (const struct sockaddr *)&address, sizeof address), 0);
 	(void)close(fd);
 	sh("echo private >outside; cd " HOME "; long=$(printf %0200d 0); mkdir -p $long/$long; "
@@ -355,7 +365,7 @@ TEST(tar_reaches_only_its_home)
 	const struct pack_info info = pack(PACK_DONE);
 
 	sh("echo private >a/other; echo second >" HOME "/notes");
-	use_tar(getenv("NOSY_TAR"));
+	use_tar(variable("NOSY_TAR"));
 	(void)pack(PACK_FAILED);
 	assert_string_equal(last.message, "tar has failed (list yes, create no, create fact no, "
 	                                  "read other no, write other no)");
@@ -371,8 +381,8 @@ TEST(unchanged_home_needs_no_tar)
 	const struct pack_info info = pack(PACK_DONE);
 
 	assert_int_equal(unlink("bin/tar"), 0);
-	sh("mkdir " HOME "/.cache; touch " HOME "/.cache/a " ENTRY "/tmp/b; cat " HOME
-	   "/notes >/dev/null");
+	sh("mkdir " HOME "/.cache; touch " HOME "/.cache/a " ENTRY "/tmp/b; grep -q first " HOME
+	   "/notes");
 	(void)pack(PACK_UNCHANGED);
 	assert_string_equal(last.pack.name, info.name);
 	close_node(&a);
@@ -409,10 +419,12 @@ TEST(every_kind_of_change_is_noticed)
 	(void)pack(PACK_UNCHANGED);
 }
 
-TEST(home_without_files_gets_no_pack)
+TEST(home_without_files_gets_a_pack_only_if_it_has_had_some)
 {
-	sh("cd " HOME "; mkdir .npm; mv notes .npm");
+	sh("cd " HOME "; mkdir .npm; mv notes .npm; mv ../rank ../former-rank");
 	(void)pack(PACK_NO_FILES);
+	sh("cd " ENTRY "; mv former-rank rank");
+	(void)pack(PACK_DONE);
 	sh("rm -r " ENTRY);
 	(void)pack(PACK_NOT_FOUND);
 }
@@ -521,7 +533,7 @@ TEST(tar_that_ends_early_replaces_nothing)
 	sh("echo second >" HOME "/notes");
 	use_tar("/bin/true");
 	(void)pack(PACK_FAILED);
-	use_tar(getenv("TEST_TAR"));
+	use_tar(variable("TEST_TAR"));
 	unpack(&a, info.name, PACK_DONE);
 	sh("grep -q first " RESTORED "/notes");
 	assert_no_drafts();
