@@ -353,7 +353,7 @@ def test_home_of_a_cluster_server():
         other, _ = lab.others(holder)
         wait_for_copy(lab, holder, "of the team")
         holder.stop(drain=False)
-        lab.wait_ready(*lab.others(holder))
+        lab.wait_serving(*lab.others(holder))
         alice = visit(alice, other)
         for _ in range(2):
             text = run(alice, LOAD, "c")

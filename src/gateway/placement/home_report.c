@@ -8,6 +8,7 @@
 
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "gateway/placement/copy_rules.h"
 #include "gateway/placement/home_list.h"
 #include "gateway/placement/home_rules.h"
 #include "gateway/placement/home_table.h"
@@ -18,11 +19,10 @@
 #include "upstream/packs.h"
 
 enum {
-	LISTING_US = 120000000, /* finds the files that a server has written in the background */
-	STARTUP_US = 10000000,  /* how long instances wait for the first listing */
-	RETRY_US = 1000000,     /* after a failure that is likely to pass */
-	FAILED_US = 60000000,   /* after any other; instances do without the step meanwhile */
-	TASKS_MAX = 32,         /* running tasks, beyond which only instances start more */
+	STARTUP_US = 10000000, /* how long instances wait for the first listing */
+	LISTING_PERIODS = 2,   /* finds the files that a server has written in the background */
+	RETRY_US = 1000000,    /* after a failure that is likely to pass */
+	TASKS_MAX = 32,        /* running tasks, beyond which only instances start more */
 	HOMES_PER_TICK = 1000,
 	PROBES_PER_TICK = 16,
 };
@@ -31,7 +31,7 @@ enum task_state {
 	TASK_WRITING,
 	TASK_ON_DISK, /* no instance may start in the home */
 	TASK_PAUSED,  /* until retry_us; instances that need the step wait */
-	TASK_FAILED,  /* until retry_us */
+	TASK_FAILED,  /* until retry_us; instances do without it */
 };
 
 /* The step that is under way for one home. */
@@ -95,6 +95,14 @@ struct plan {
 static int64_t now_us(const struct home_report *report)
 {
 	return frontend_now_us(report->gateway->frontend);
+}
+
+/* Return the pause after a failure that is unlikely to pass at once, which is a minute. */
+static int64_t period_us(const struct home_report *report)
+{
+	const int64_t period_ms = report->gateway->config.copy_period_ms;
+
+	return (period_ms != 0 ? period_ms : COPY_PERIOD_MS) * 1000;
 }
 
 static struct pack_store *packs_of(const struct home_report *report)
@@ -344,7 +352,7 @@ static void rest(struct task *task, enum task_state state)
 	struct home_report *report = task->report;
 
 	task->state = state;
-	task->retry_us = now_us(report) + (state == TASK_PAUSED ? RETRY_US : FAILED_US);
+	task->retry_us = now_us(report) + (state == TASK_PAUSED ? RETRY_US : period_us(report));
 	queue_remove(&task->link);
 	queue_push(&report->resting, &task->link);
 	report->n_running--;
@@ -738,7 +746,7 @@ static void on_listed(struct home_job *job)
 	if (job->error != 0) {
 		free(job->entries);
 		report->needs_refresh = !report->is_complete;
-		report->listing_due_us = now_us(report) + STARTUP_US;
+		report->listing_due_us = now_us(report) + period_us(report) / 6;
 	} else {
 		report->disk_id = job->disk;
 		for (size_t i = 0; i < job->n_entries; i++) {
@@ -764,7 +772,7 @@ static void on_packs_loaded(void *arg, const struct pack_result *result)
 	struct home_report *report = arg;
 
 	report->is_loading_packs = false;
-	report->packs_due_us = now_us(report) + STARTUP_US;
+	report->packs_due_us = now_us(report) + period_us(report) / 6;
 	if (result->outcome != PACK_DONE)
 		note_outcome(report, result->message);
 }
@@ -785,7 +793,8 @@ static void read_disk(struct home_report *report)
 	    now_us(report) < report->listing_due_us)
 		return;
 	report->is_listing = home_disk_run(report->disk, &listing);
-	report->listing_due_us = now_us(report) + (report->is_listing ? LISTING_US : RETRY_US);
+	report->listing_due_us =
+	    now_us(report) + (report->is_listing ? LISTING_PERIODS * period_us(report) : RETRY_US);
 	if (report->is_listing)
 		report->needs_refresh = false;
 }
@@ -910,11 +919,11 @@ static void watch_room(struct home_report *report)
 
 	if (report->full_us == 0)
 		return;
-	if (report->is_full && age_us >= FAILED_US) {
+	if (report->is_full && age_us >= period_us(report)) {
 		report->is_full = false;
 		report->needs_recheck = true;
 	}
-	if (age_us >= 2 * (int64_t)FAILED_US)
+	if (age_us >= 2 * period_us(report))
 		report->full_us = 0;
 	(void)snprintf(detail, sizeof detail,
 	               "%s, so new homes get no copy; remove users who have left, or clear homes",
