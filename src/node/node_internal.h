@@ -144,6 +144,7 @@ struct node {
 	bool stopping;          /* shutdown has been requested */
 	bool stop_now;          /* the shutdown does not wait for anything */
 	struct node_drain drain;
+	struct departure *departures; /* a list; see departures.h */
 
 	bool lost_disk;                    /* has a lost-disk marker and awaits admission */
 	bool reset;                        /* restart as a new, empty incarnation when stopped */

@@ -36,7 +36,7 @@
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/survey.h"
-#include "node/feature/homes/commands.h"
+#include "node/feature/homes/listing.h"
 #include "replication/store/archive.h"
 #include "replication/store/store.h"
 #include "upstream/sandbox/pack_file.h"

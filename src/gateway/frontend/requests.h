@@ -86,6 +86,7 @@ enum frontend_request_type {
 	TO_FRONTEND_RESTART_SERVER,  /* restart_on_request() */
 	TO_FRONTEND_SECRET,          /* secrets_on_request() */
 	TO_FRONTEND_DEFINITIONS,     /* pins_on_definitions_request() */
+	TO_FRONTEND_HOMES,           /* homes_on_request() */
 	TO_FRONTEND_PROBE_SIGN_IN,   /* idp_monitor_on_probe_request() */
 	TO_FRONTEND_LOG_LEVEL,       /* gateway_on_log_level() */
 	TO_FRONTEND_LIST_CALLS,      /* calls_on_list_request() */

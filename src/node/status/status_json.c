@@ -418,6 +418,8 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 		(void)json_object_set_new(root, "key_rotation", json_text(x->key_rotation));
 	if (x->files != NULL && x->files[0] != '\0')
 		(void)json_object_set_new(root, "files", json_text(x->files));
+	if (json_array_size(x->removals) > 0)
+		(void)json_object_set(root, "removals", x->removals);
 	if (x->upstream_config != NULL)
 		(void)json_object_set_new(root, "upstream_config", upstream_config_json(x));
 	json_write_line(b, root);

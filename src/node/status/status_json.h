@@ -67,6 +67,7 @@ struct status_extra {
 	json_t *link_errors;      /* see link_watch_errors(); may be NULL */
 	struct copy_counts copy_counts;
 	json_t *catalog_status; /* see upstream_set_catalog_status(); may be NULL */
+	json_t *removals;       /* see departures_status(); may be NULL */
 	/* Latest report from each member, or NULL, in the same order as in the cluster status. */
 	const struct core_report *reports[MEMBERS_MAX];
 };
