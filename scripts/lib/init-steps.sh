@@ -109,7 +109,8 @@ print_redirection() {
 print_removals() {
 	# A new node agrees only once it has joined.
 	asked=$(hosts_of "${new_nodes:-$nodes}" | cut -d ' ' -f 1)
-	echo "Remove the members, whether or not they still run. This waits until the cluster can spare each:"
+	echo "Remove the members, and do not stop them first. This waits until the cluster can spare each,"
+	echo "and until one that runs has handed over its users' files:"
 	for node in $removed_nodes; do
 		leave=$(admin_command "$asked" "cluster leave --when-safe $node")
 		if uses_systemd; then
@@ -120,7 +121,7 @@ print_removals() {
 		fi
 	done
 	if uses_systemd; then
-		echo "On a removed host that still runs, run: sudo systemctl disable --now erlmcp erlmcp-backup.timer haproxy"
+		echo "Once that has succeeded, run on each removed host: sudo systemctl disable --now erlmcp erlmcp-backup.timer haproxy"
 	fi
 	is_loopback "$first" || echo "Erase its disk, which has the cluster's secrets, before you use it again."
 }

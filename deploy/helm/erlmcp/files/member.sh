@@ -5,10 +5,13 @@
 #
 # Pods 0 to 2 bootstrap the cluster and are permanent members. A pod cannot tell a restart from a
 # scale-down, so every additional pod leaves the cluster when it stops and joins when it starts.
+# Meanwhile it is only away, and keeps its users' files. Before a scale-down, the Job in
+# hand-over.yaml or scale.sh moves those to the other pods.
 set -u
 
 PERMANENT_MEMBERS=3
 MEMBERS_MAX=9
+EXIT_USAGE=64
 EXIT_REMOVED=77
 STOPPING=/tmp/erlmcp-stopping
 RESTORED=$ERLMCP_DATA_DIR.restored
@@ -42,6 +45,12 @@ pod_is_gone() { # host name
 	esac
 }
 
+# A pod of an earlier release gets this script too, and does not know the option.
+leave_temporarily() { # [node]
+	erlmcp-admin cluster leave --temporary "$@" && return
+	[ $? = "$EXIT_USAGE" ] && erlmcp-admin cluster leave "$@"
+}
+
 # Remove additional members whose pods were deleted without running `stop`, for example because they
 # had crashed. Otherwise, they would count toward the quorum forever.
 remove_deleted_members() {
@@ -49,7 +58,7 @@ remove_deleted_members() {
 		for node in $(disconnected_members 2>/dev/null); do
 			host=${node#*@}
 			if is_additional_pod "$host" && pod_is_gone "$host"; then
-				erlmcp-admin cluster leave "$node" >&2
+				leave_temporarily "$node" >&2
 			fi
 		done
 	done
@@ -160,7 +169,7 @@ leave_cluster() {
 	sleep 5
 	erlmcp-admin drain
 	# The cluster rejects the change while another member is leaving.
-	timeout 25 sh -c 'until erlmcp-admin cluster leave; do sleep 1; done'
+	timeout 25 sh "$0" leave
 }
 
 case $1 in
@@ -180,6 +189,7 @@ run)
 	;;
 files) receive_files ;;
 restore) restore ;;
+leave) until leave_temporarily; do sleep 1; done ;;
 stop)
 	if is_permanent "$POD_NAME"; then
 		erlmcp-admin may-stop --wait 30
