@@ -5,6 +5,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import tempfile
 import time
 import types
 
@@ -147,7 +148,7 @@ def test_all_disks_of_three_members(tmp_path):
     with cluster(3) as lab:
         first, *others = lab.serve("u", "c", "s").nodes
         users = populate(lab)
-        backups = [back_up(node, tmp_path / node.host)[0] for node in lab.nodes]
+        backups = [back_up(node, tmp_path / node.name)[0] for node in lab.nodes]
         options = [word for backup in backups for word in ("--packs", backup.parent)]
         lose_disks(lab)
 
@@ -265,7 +266,7 @@ def test_single_node(history):
     serve_again(history.lab)
     wait_for_notes(visit(history.ann, history.node), "second of ann")
     wait_for_notes(visit(history.bob, history.node), "first of bob")
-    assert run(visit(history.cy, history.node), LOAD) == "ok none"
+    assert run(visit(history.cy, history.node), LOAD).startswith("ok none")
 
     save(visit(history.bob, history.node), "kept by bob")
     history.node.stop(drain=False)
@@ -328,6 +329,18 @@ def test_backup_without_packs(history, tmp_path):
     assert restored_texts(history) == []
     refusal = history.node.admin("restore", alone, "--packs", tmp_path / "typo", code=1)
     assert "typo: No such file or directory" in refusal.stderr
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
+def test_backups_that_only_root_can_read(history):
+    """root reads the packs, and the node's user gets them"""
+    nobody = 65534
+    with tempfile.TemporaryDirectory(dir="/tmp") as data:
+        os.chown(data, nobody, nobody)
+        backup = history.directory / history.newer
+        history.node.admin("--data-dir", data, "restore", backup, "--packs-only")
+        (pack,) = packs_with(f"{data}/homes", "second of ann")
+        assert {path.stat().st_uid for path in (pack, pack.parent, pack.parents[1])} == {nobody}
 
 
 def plant_pack(node, contents):

@@ -64,32 +64,40 @@ back_up() { # the unfinished backup, or "" for a new one
 	write_metrics 0
 }
 
-# The first line of a list names its backup, and the others name packs. Older packs may have been
-# deleted to make room, so the latest ones are added in their place.
-list_files() { # name of a backup
-	echo "$1"
-	packs=${1##*-}
-	packs=${packs%.backup}.packs
-	latest=$(printf '%s\n' ./*-"${1##*-}" | tail -n 1)
-	lists=$1
-	tail -qn +2 "$packs/$1".*.list 2>/dev/null | while read -r pack; do
-		[ -e "$packs/$pack" ] || exit 1
-	done || lists="$1 ${latest#./}"
-	for backup in $lists; do
-		for list in "$packs/$backup".*.list; do
-			[ -e "$list" ] || continue
-			echo "$list"
-			tail -n +2 "$list" | while read -r pack; do
-				[ ! -e "$packs/$pack" ] || echo "$packs/$pack"
-			done
-		done
-	done | sort -u
+# Print the paths of a backup's lists, and of the packs that these name after their first line.
+list_packs() { # directory of the packs, name of the backup
+	for list in "$1/$2".*.list; do
+		[ -e "$list" ] || continue
+		echo "$list"
+		tail -n +2 "$list" | while read -r pack; do echo "$1/$pack"; done
+	done
 }
 
+are_all_present() {
+	while read -r path; do [ -e "$path" ] || return 1; done
+}
+
+print_present() {
+	while read -r path; do [ ! -e "$path" ] || echo "$path"; done
+}
+
+# BusyBox's tar cannot read a list of names, so it follows a directory of links.
 archive() { # name of a backup
-	cd "$DIRECTORY" || return 1
-	[ -f "$1" ] || { echo "backup.sh: $DIRECTORY has no backup named $1" >&2 && return 1; }
-	list_files "$1" | tar -cf - -T -
+	[ -f "$DIRECTORY/$1" ] || { echo "backup.sh: $DIRECTORY has no backup named $1" >&2 && return 1; }
+	id=${1##*-}
+	id=${id%.backup}
+	packs=$DIRECTORY/$id.packs
+	latest=$(printf '%s\n' "$DIRECTORY"/*-"$id".backup | tail -n 1)
+	links=$(mktemp -d) || return 1
+	trap 'rm -rf "$links"' EXIT
+	mkdir "$links/$id.packs" && ln -s "$DIRECTORY/$1" "$links" || return 1
+	# shellcheck disable=SC2016 # for the inner shell
+	{
+		list_packs "$packs" "$1"
+		# Packs may have been deleted to make room. The latest ones then take their place.
+		list_packs "$packs" "$1" | are_all_present || list_packs "$packs" "${latest##*/}"
+	} | sort -u | print_present | xargs -r sh -c 'ln -s "$@" "$0"' "$links/$id.packs" &&
+		tar -C "$links" -chf - "$1" "$id.packs"
 }
 
 case $1 in
