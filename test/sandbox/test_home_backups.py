@@ -211,6 +211,7 @@ def test_scripts_of_the_chart(tmp_path):
         lose_disks(lab)
 
         for node in lab.nodes:
+            os.mkdir(node.data, 0o700)
             in_member_pod(node, f"files <{tmp_path}/files.tar")
         in_member_pod(first, f"restore <{backup}")
         for part in pathlib.Path(f"{first.data}.restored").iterdir():
@@ -258,7 +259,7 @@ def restored_texts(history):
     return [text for text in texts if packs_with(f"{history.node.data}/homes", text)]
 
 
-def test_single_node(history):
+def test_single_node(history, tmp_path):
     """the packs beside the file bring the homes back, but not those of a removed user"""
     assert len(packs_with(history.directory, "first of bob")) == 1
     output = restore(history, history.directory / history.newer)
@@ -268,11 +269,14 @@ def test_single_node(history):
     wait_for_notes(visit(history.bob, history.node), "first of bob")
     assert run(visit(history.cy, history.node), LOAD).startswith("ok none")
 
+    # The disk survives the next loss, with a home that is newer than any pack.
+    save(visit(history.bob, history.node), "second of bob")
+    wait_packed([history.node], "second of bob")
     save(visit(history.bob, history.node), "kept by bob")
     history.node.stop(drain=False)
     for part in pathlib.Path(history.node.data).iterdir():
         if part.name != "homes":
-            shutil.rmtree(part) if part.is_dir() else part.unlink()
+            part.rename(tmp_path / part.name)
     history.node.admin("restore", history.directory / history.newer)
     serve_again(history.lab)
     wait_for_notes(visit(history.bob, history.node), "kept by bob")

@@ -564,7 +564,7 @@ static bool lock_directory(struct saver *saver)
 	if (saver->directory_fd >= 0)
 		saver->lock_fd =
 		    openat(saver->directory_fd, ".lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	if (saver->lock_fd < 0 || flock(saver->lock_fd, LOCK_EX) != 0) {
+	if (saver->directory_fd < 0 || saver->lock_fd < 0 || flock(saver->lock_fd, LOCK_EX) != 0) {
 		add_problem(saver, "cannot write to %s: %s", saver->directory, strerror(errno));
 		return false;
 	}

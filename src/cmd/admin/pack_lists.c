@@ -42,7 +42,7 @@ static bool read_line(FILE *file, char ret[LINE_BYTES_MAX])
 {
 	if (fgets(ret, LINE_BYTES_MAX, file) == NULL)
 		return false;
-	ret[strcspn(ret, "\n")] = '\0';
+	*strchrnul(ret, '\n') = '\0';
 	return true;
 }
 
