@@ -13,6 +13,7 @@ import time
 import pytest
 
 import team
+from diagnostics import alarms
 from gateway import Gateway, rewrite
 from host import KERNEL_ABI, previous_release
 from identity_provider import Provider
@@ -600,3 +601,30 @@ def test_removal_of_a_token_holder():
         save(holder("current", "3"), "of another renamed")
         node.admin("user", "remove", "current")
         wait_until(lambda: notes(node) == ["of the renamed"], WAIT_TIMEOUT_S, "the deletion")
+
+
+@pytest.mark.timing
+def test_table_is_full():
+    """50,000 homes are imported, and beyond the limit an alarm is raised while users keep their files"""
+    rows_max = 55000
+    with cluster(1) as lab:
+        (node,) = lab.serve("a", "u").nodes
+        node.stop(drain=False)
+        for number in range(rows_max + 1):
+            entry = pathlib.Path(node.data, "homes", f"1{number:023x}")
+            entry.mkdir()
+            facts = {
+                "owner": f"01{number // 10:030x}",
+                "server": f"server-{number % 10}",
+                "user": f"user-{number // 10}@example.com",
+                "removal": "0",
+                "rank": "1",
+            }
+            for name, value in facts.items():
+                (entry / name).symlink_to(value)
+        lab.serve("a", "u")
+        wait_until(lambda: "homes_full" in alarms(node), 10 * WAIT_TIMEOUT_S, "the alarm")
+        wait_for_rows(lab, rows_max)
+        alice = team.User(node, "alice").initialize()
+        save(alice, "of alice")
+        assert run(visit(alice, node), LOAD) == "ok of alice"

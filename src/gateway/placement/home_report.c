@@ -88,8 +88,9 @@ struct plan {
 	struct home_row stored;
 	struct home_row row; /* as it is to be written */
 	enum home_step step;
-	const struct home_entry *entry; /* that servers use, or NULL */
-	const struct pack_info *pack;   /* the newest, or NULL */
+	const struct home_entry *entry;   /* that servers use, or NULL */
+	const struct home_entry *renamed; /* the original under another name, or NULL */
+	const struct pack_info *pack;     /* the newest, or NULL */
 };
 
 static int64_t now_us(const struct home_report *report)
@@ -261,8 +262,9 @@ static void gather_disk_facts(const struct home_report *report, const struct hom
 		facts->rank = plan->entry->rank;
 		facts->bytes = plan->entry->bytes;
 	}
-	facts->has_renamed_original = facts->has_row && facts->rank != plan->stored.rank &&
-	                              find_entry(report, &use->name, plan->stored.rank) != NULL;
+	if (facts->has_row && facts->rank != plan->stored.rank)
+		plan->renamed = find_entry(report, &use->name, plan->stored.rank);
+	facts->has_renamed_original = plan->renamed != NULL;
 	if (plan->pack == NULL)
 		return;
 	facts->pack_ms = plan->pack->time_ms;
@@ -528,9 +530,8 @@ static void start_task(struct home_report *report, const struct home_use *use,
 	memcpy(task->id, makes_room ? use->id : plan->entry->id, sizeof task->id);
 	if (plan->step == HOME_STEP_UNPACK)
 		memcpy(task->pack, plan->pack->name, sizeof task->pack);
-	if (plan->step == HOME_STEP_BRING_BACK)
-		memcpy(task->job.other, find_entry(report, &use->name, plan->row.rank)->id,
-		       sizeof task->job.other);
+	if (plan->renamed != NULL)
+		memcpy(task->job.other, plan->renamed->id, sizeof task->job.other);
 	if (plan->step == HOME_STEP_COMPARE)
 		compare(task);
 	else if (plan->step == HOME_STEP_DISCARD)
