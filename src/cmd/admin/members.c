@@ -286,7 +286,7 @@ static int change_and_wait(struct cli *c, const char *const *args, size_t n)
 		(void)printf("%s has joined by itself\ndone\n", args[1]);
 		return CLI_OK;
 	}
-	if (code == CLI_OK && removes_subject(args[0]))
+	if (code == CLI_OK && removes_subject(args[0]) && !cli_flag_is_set(c, "--temporary"))
 		code = wait_for_handover(c, args, n, &status);
 	return code == CLI_OK ? wait_for_change(c, args, n, &status) : code;
 }
