@@ -8,6 +8,7 @@
 #include "upstream/instance/instance.h"
 #include "upstream/instance/state.h"
 #include "upstream/process/confinement.h"
+#include "upstream/transport/stdio.h"
 
 bool upstream_set_has_home_directory(const struct upstream_set *set)
 {
@@ -54,6 +55,14 @@ enum home_activity upstream_set_find_home_activity(const struct upstream_set *se
 	return activity;
 }
 
+/* A cluster-wide instance must not start elsewhere until this process has exited. */
+static void vacate(struct instance *inst)
+{
+	if (inst->upstream->config->scope == UPSTREAM_SCOPE_CLUSTER && inst->transport != NULL)
+		inst->upstream->exiting_pid = transport_stdio_pid(inst->transport);
+	instance_retire(inst);
+}
+
 size_t upstream_set_vacate_homes(struct upstream_set *set)
 {
 	size_t n = 0;
@@ -63,7 +72,7 @@ size_t upstream_set_vacate_homes(struct upstream_set *set)
 			if (inst->state == INSTANCE_STOPPED || !instance_has_movable_home(inst))
 				continue;
 			if (instance_home_is_closed(inst))
-				instance_retire(inst);
+				vacate(inst);
 			n += inst->state != INSTANCE_STOPPED;
 		}
 	}
