@@ -148,7 +148,7 @@ bool copy_is_ancestor(const struct pack_info *pack, const struct home_row *row)
 		return true;
 	switch (row->loss) {
 	case HOME_LOSS_RESTORED:
-		return pack->time_ms <= row->loss_ms;
+		return !home_row_lacks_pack(row, pack->generation, pack->time_ms);
 	case HOME_LOSS_TOTAL:
 		return pack->generation > (uint64_t)row->loss_ms;
 	case HOME_LOSS_NONE:

@@ -1,8 +1,8 @@
-/* The values have these fields. A place is a u32 member and a u64 disk.
+/* The values have these fields. A place is a u32 member and a u64 disk, and a time has 48 bits.
  *
- *   homes           u8 flags, u8 loss, u64 removal_ms, original, u64 rank, u64 generation,
+ *   homes           u8 flags, u8 loss, time removal_ms, original, u64 rank, u64 generation,
  *                   u32 imported_bytes, copy, u32 stand_in, u64 former_rank, u32 claimant,
- *                   u64 loss_ms, u64 told_ms, user with a u16 length
+ *                   time loss_ms, time loss_generation, time told_ms, user with a u16 length
  *   home_members    u64 disk, u64 process, u8 is_retired
  *   home_deletions  u64 rank, u64 former_rank, u64 generation */
 #include "gateway/placement/home_row.h"
@@ -21,6 +21,22 @@ static bool take_i64(struct cursor *c, int64_t *ret)
 	const bool is_taken = cursor_u64(c, &value) == ST_OK;
 
 	*ret = (int64_t)value;
+	return is_taken;
+}
+
+static void put_time(struct buf *b, int64_t unix_ms)
+{
+	buf_u16(b, (uint16_t)(unix_ms >> 32));
+	buf_u32(b, (uint32_t)unix_ms);
+}
+
+static bool take_time(struct cursor *c, int64_t *ret)
+{
+	uint16_t high = 0;
+	uint32_t low = 0;
+	const bool is_taken = cursor_u16(c, &high) == ST_OK && cursor_u32(c, &low) == ST_OK;
+
+	*ret = (int64_t)high << 32 | low;
 	return is_taken;
 }
 
@@ -47,6 +63,13 @@ bool home_names_equal(const struct home_name *a, const struct home_name *b)
 	return strcmp(a->owner, b->owner) == 0 && strcmp(a->server, b->server) == 0;
 }
 
+bool home_row_lacks_pack(const struct home_row *row, uint64_t generation, int64_t time_ms)
+{
+	if (generation != (uint64_t)row->loss_generation)
+		return generation > (uint64_t)row->loss_generation;
+	return time_ms > row->loss_ms;
+}
+
 const char *home_row_key(const struct home_name *name, char ret[HOME_KEY_SIZE])
 {
 	(void)snprintf(ret, HOME_KEY_SIZE, "%s/%s", name->owner, name->server);
@@ -70,7 +93,7 @@ void home_row_encode(const struct home_row *row, struct buf *out)
 	                (row->may_return ? MAY_RETURN : 0) |
 	                (row->has_set_aside ? HAS_SET_ASIDE : 0));
 	buf_u8(out, (uint8_t)row->loss);
-	buf_u64(out, (uint64_t)row->removal_ms);
+	put_time(out, row->removal_ms);
 	put_place(out, row->original);
 	buf_u64(out, (uint64_t)row->rank);
 	buf_u64(out, row->generation);
@@ -79,8 +102,9 @@ void home_row_encode(const struct home_row *row, struct buf *out)
 	buf_u32(out, row->stand_in);
 	buf_u64(out, (uint64_t)row->former_rank);
 	buf_u32(out, row->claimant);
-	buf_u64(out, (uint64_t)row->loss_ms);
-	buf_u64(out, (uint64_t)row->told_ms);
+	put_time(out, row->loss_ms);
+	put_time(out, row->loss_generation);
+	put_time(out, row->told_ms);
 	buf_text16(out, row->user);
 }
 
@@ -99,12 +123,12 @@ bool home_row_decode(const struct table_row *stored, struct home_row *ret)
 	ret->may_return = (flags & MAY_RETURN) != 0;
 	ret->has_set_aside = (flags & HAS_SET_ASIDE) != 0;
 	ret->loss = loss;
-	return take_i64(&c, &ret->removal_ms) && take_place(&c, &ret->original) &&
+	return take_time(&c, &ret->removal_ms) && take_place(&c, &ret->original) &&
 	       take_i64(&c, &ret->rank) && cursor_u64(&c, &ret->generation) == ST_OK &&
 	       cursor_u32(&c, &ret->imported_bytes) == ST_OK && take_place(&c, &ret->copy) &&
 	       cursor_u32(&c, &ret->stand_in) == ST_OK && take_i64(&c, &ret->former_rank) &&
-	       cursor_u32(&c, &ret->claimant) == ST_OK && take_i64(&c, &ret->loss_ms) &&
-	       take_i64(&c, &ret->told_ms) &&
+	       cursor_u32(&c, &ret->claimant) == ST_OK && take_time(&c, &ret->loss_ms) &&
+	       take_time(&c, &ret->loss_generation) && take_time(&c, &ret->told_ms) &&
 	       cursor_text16(&c, ret->user, sizeof ret->user) == ST_OK;
 }
 

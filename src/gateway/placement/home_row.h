@@ -55,9 +55,10 @@ struct home_row {
 	uint32_t claimant; /* the member on which it has turned up, or 0 */
 
 	enum home_loss loss;
-	int64_t loss_ms;    /* Unix time */
+	int64_t loss_ms;         /* Unix time */
+	int64_t loss_generation; /* of the pack from which it was restored */
 	bool has_set_aside; /* files that the model has seen without a warning were set aside */
-	int64_t told_ms;    /* when a result first said what these three fields say, or 0 */
+	int64_t told_ms;    /* when a result first said what these fields say, or 0 */
 };
 
 /* A node that has, or last had, a disk with homes. */
@@ -82,6 +83,10 @@ uint32_t home_member_id(const char *name);
 
 /* Return whether two names are the same. */
 bool home_names_equal(const struct home_name *a, const struct home_name *b);
+
+/* Return whether a pack is later than the one from which a row's home was restored. Packs of
+ * different generations may come from different clocks, so their times are not compared. */
+bool home_row_lacks_pack(const struct home_row *row, uint64_t generation, int64_t time_ms);
 
 /* Write the key of a home's row, and return ret. */
 const char *home_row_key(const struct home_name *name, char ret[HOME_KEY_SIZE]);

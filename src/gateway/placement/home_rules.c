@@ -85,6 +85,7 @@ static enum home_step restore(const struct home_facts *facts, struct home_row *r
 	replace_with_pack(row, facts->self, facts->now_ms);
 	row->may_return = may_return;
 	record_loss(row, HOME_LOSS_RESTORED, facts->pack_ms, facts->now_ms);
+	row->loss_generation = (int64_t)facts->pack_generation;
 	return HOME_STEP_WRITE;
 }
 
@@ -304,9 +305,9 @@ static bool is_unexpected(const struct home_facts *facts, const struct home_row 
 
 static enum home_step decide_on_other(const struct home_facts *facts, struct home_row *row)
 {
-	const bool has_newer_pack = row->is_packed && row->may_return &&
-	                            row->loss == HOME_LOSS_RESTORED &&
-	                            facts->pack_ms > row->loss_ms;
+	const bool has_newer_pack =
+	    row->is_packed && row->may_return && row->loss == HOME_LOSS_RESTORED &&
+	    facts->pack_ms != 0 && home_row_lacks_pack(row, facts->pack_generation, facts->pack_ms);
 
 	if (has_turned_up(facts, row))
 		return reclaim(facts, row);

@@ -169,6 +169,21 @@ TEST(newer_pack_wins_until_one_is_unpacked)
 	expect(&facts, &row, HOME_STEP_NONE);
 }
 
+TEST(older_generation_is_not_newer_for_having_a_faster_clock)
+{
+	struct home_facts facts = facts_at(third, 0);
+	struct home_row row = restored_row();
+
+	row.loss_generation = 2;
+	facts.pack_generation = 1;
+	facts.pack_ms = PACKED_MS + 1;
+	expect(&facts, &row, HOME_STEP_NONE);
+	facts.pack_generation = 3;
+	facts.pack_ms = PACKED_MS - 1;
+	expect(&facts, &row, HOME_STEP_WRITE);
+	assert_int_equal(row.loss_generation, 3);
+}
+
 TEST(files_without_a_copy_are_lost_and_each_loss_is_told)
 {
 	struct home_facts facts = facts_at(third, 0);
@@ -365,6 +380,7 @@ TEST(row_survives_encoding_and_fifty_thousand_fit)
 	strcpy(row.user, "first-name.last-name@example.com");
 	row.rank = -RANK;
 	row.told_ms = row.removal_ms = NOW_MS;
+	row.loss_generation = INT64_C(1800000000000);
 	home_row_encode(&row, &value);
 	stored =
 	    (struct table_row){text_view(home_row_key(&row.name, key)), buf_view(&value), 1, 0};
@@ -375,6 +391,7 @@ TEST(row_survives_encoding_and_fifty_thousand_fit)
 	assert_int_equal(decoded.original.disk, row.original.disk);
 	assert_int_equal(decoded.former_rank, row.former_rank);
 	assert_int_equal(decoded.loss_ms, row.loss_ms);
+	assert_int_equal(decoded.loss_generation, row.loss_generation);
 	assert_int_equal(decoded.told_ms, row.told_ms);
 	assert_true(decoded.is_packed);
 	assert_true(decoded.may_return);
