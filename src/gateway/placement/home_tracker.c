@@ -47,6 +47,7 @@ struct home_tracker {
 	int64_t created_us;
 	unsigned calls;
 	unsigned checks_left;
+	bool has_first_files;  /* the call that wrote them has yet to leave */
 	bool expects_no_files; /* the instance was last told that no node has any, and had none */
 	uint64_t avoided;
 	int64_t avoided_until_us;
@@ -346,22 +347,44 @@ static void record_telling(const struct home_tracker *tracker, struct view *view
 	home_table_write(tracker->trackers->table, &view->row, NULL, NULL);
 }
 
+void home_tracker_on_result(struct home_tracker *tracker)
+{
+	if (look(tracker).rank != 0 || tracker->calls >= PROMPT_CHECKS)
+		return;
+	tracker->calls++;
+	probe(tracker);
+	tracker->has_first_files = look(tracker).rank != 0;
+}
+
+bool home_tracker_holds_results(struct home_tracker *tracker)
+{
+	const struct home_trackers *trackers = tracker->trackers;
+	const struct view view = look(tracker);
+	const bool is_on_record = view.has_row && !home_rules_is_lost(&view.row);
+
+	if (view.rank == 0 || !home_table_is_used(trackers->table))
+		return false;
+	if (is_on_record && (is_here(tracker, &view) || !tracker->use.is_unwarned))
+		return false;
+	(void)advance(tracker, tracker->use.is_attached);
+	return home_report_is_writing(trackers->report, &tracker->use.name) ||
+	       home_report_is_starting(trackers->report);
+}
+
 bool home_tracker_on_call(struct home_tracker *tracker, const struct affinity_key *key)
 {
 	struct view view = look(tracker);
 
 	record_telling(tracker, &view, key);
-	if (view.rank != 0)
+	if (view.rank == 0)
+		tracker->checks_left = LATE_CHECKS;
+	if (!tracker->has_first_files)
 		return false;
-	tracker->checks_left = LATE_CHECKS;
-	if (tracker->calls >= PROMPT_CHECKS)
-		return false;
-	tracker->calls++;
-	probe(tracker);
+	tracker->has_first_files = false;
 	if (tracker->use.is_attached)
 		(void)home_tracker_prepare(tracker);
 	view = look(tracker);
-	return view.rank != 0 && is_due(tracker, &view);
+	return is_due(tracker, &view);
 }
 
 void home_tracker_on_detach(struct home_tracker *tracker)

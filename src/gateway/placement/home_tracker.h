@@ -64,6 +64,11 @@ enum home_wait home_tracker_prepare(struct home_tracker *tracker);
 /* Tell the instance for key, which is attached to this node, about its files. Call it on attaching
  * it, and before each call. */
 void home_tracker_inform(struct home_tracker *tracker, const struct affinity_key *key);
+/* Look for the first files of the home, because that instance has answered a call. */
+void home_tracker_on_result(struct home_tracker *tracker);
+/* Return whether results must wait until the table knows of those files. Other nodes would
+ * otherwise present an empty home without a note, after the write has been acknowledged. */
+bool home_tracker_holds_results(struct home_tracker *tracker);
 /* Note that a call has left that instance, which may have written files. Returns true if that makes
  * the tracker due. */
 bool home_tracker_on_call(struct home_tracker *tracker, const struct affinity_key *key);
