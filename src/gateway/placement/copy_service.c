@@ -301,10 +301,13 @@ json_t *copies_list(const struct gateway *gw, const char *original)
 	while (service != NULL && home_table_next(service->table, &position, &row)) {
 		const struct home_member *member =
 		    home_table_find_member(service->table, row.original.member);
-		const struct pack_info *pack = find_newest(service, &row);
+		const struct pack_info *pack;
 
-		if (pack == NULL || row.original.disk == home_table_self(service->table).disk ||
+		if (row.original.disk == home_table_self(service->table).disk ||
 		    (original[0] != '\0' && row.original.member != home_member_id(original)))
+			continue;
+		pack = find_newest(service, &row);
+		if (pack == NULL)
 			continue;
 		(void)json_array_append_new(
 		    list,
@@ -448,7 +451,8 @@ static void measure_with_table(struct copy_service *service, struct progress *pr
 {
 	if (copy_keeper_shares_disk(service->keeper))
 		return;
-	progress->instances = upstream_set_vacate_homes(service->gateway->config.upstreams);
+	if (copies_is_leaving(service->gateway))
+		progress->instances = upstream_set_vacate_homes(service->gateway->config.upstreams);
 	count_rows(service, progress);
 	if (progress->homes > 0 || progress->copies > 0)
 		return;

@@ -975,6 +975,15 @@ TEST(a_handover_is_impossible_while_the_others_are_away)
 	assert_int_equal(first->activity, HOME_IDLE);
 }
 
+TEST(an_instance_without_files_delays_no_removal_if_it_cannot_move)
+{
+	first->has_entry = false;
+	world.row.revision = 0;
+	world.members[1].is_retired = world.members[2].is_retired = true;
+	run(1);
+	expect_state(first, 0, "done");
+}
+
 TEST(an_abandoned_handover_ends)
 {
 	run(10);
