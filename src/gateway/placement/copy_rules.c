@@ -108,7 +108,15 @@ const struct pack_info *copy_next_pack(const struct pack_store *store, const str
 	return pack;
 }
 
-/* A restore can leave packs of a later generation than the row's. */
+/* An original that was made from a pack has its generation as its rank. That pack stands for it
+ * until it has one of its own. A restore can leave packs of a later generation than the row's. */
+static bool has_files_of(const struct pack_info *pack, const struct home_row *row)
+{
+	if (row->is_packed || pack->generation == row->generation)
+		return true;
+	return row->rank == (int64_t)row->generation && pack->generation < row->generation;
+}
+
 const struct pack_info *copy_find_pack(const struct pack_store *store, const struct home_row *row,
                                        bool stopped_only)
 {
@@ -116,7 +124,7 @@ const struct pack_info *copy_find_pack(const struct pack_store *store, const str
 	const struct pack_info *pack = NULL;
 
 	while ((pack = copy_next_pack(store, &row->name, pack)) != NULL) {
-		if (!row->is_packed && pack->generation != row->generation)
+		if (!has_files_of(pack, row))
 			continue;
 		if (pack_info_predates(pack, row->removal_ms) ||
 		    (stopped_only && !pack->is_stopped))

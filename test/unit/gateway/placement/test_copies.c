@@ -933,6 +933,17 @@ TEST(a_packed_original_is_handed_over_as_it_is)
 	assert_int_equal(heir->checks, 0);
 }
 
+TEST(a_home_that_is_busy_as_soon_as_it_has_moved_gets_a_copy_at_once)
+{
+	const struct pack_info moved = make_pack(&world.nodes[1], 9);
+
+	add_pack(first, &moved);
+	world.row.rank = world.entry.rank = (int64_t)world.row.generation;
+	first->activity = HOME_BUSY;
+	run(3);
+	assert_string_equal(newest_at(holder())->name, moved.name);
+}
+
 TEST(the_copies_of_a_leaving_member_are_made_elsewhere)
 {
 	struct node *leaving;
