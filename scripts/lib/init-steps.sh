@@ -156,6 +156,14 @@ start_command() {
 	fi
 }
 
+# A restore finds later removals of users in the newest backup, and withholds their files. Print a
+# space and its name, unless it is the one to restore.
+print_newest_backup() ( # cluster ID
+	set +f
+	newest=$(printf '%s\n' "${backup%/*}"/????????T??????Z-"$1".backup | tail -n 1)
+	[ "$newest" = "$backup" ] || [ ! -f "$newest" ] || printf ' %s' "$(quote "${newest##*/}")"
+)
+
 # print_restore_with_packs HOST PACKS OPTIONS
 print_restore_with_packs() {
 	if ! uses_systemd; then
@@ -165,7 +173,7 @@ print_restore_with_packs() {
 	staging=/var/backups/erlmcp-restore
 	name=$(quote "${backup##*/}")
 	escaped=$(printf '%s\n' "$name" | sed 's/["$`\\]/\\&/g')
-	echo "  tar -C $(quote "${backup%/*}/") -cf - -- $name $2 |" \
+	echo "  tar -C $(quote "${backup%/*}/") -cf - -- $name$(print_newest_backup "${2%.packs}") $2 |" \
 		"ssh $1 'sudo install -d -m 700 $staging && sudo tar -C $staging -xf -' &&"
 	echo "    ssh $1 \"sudo erlmcp-admin restore $staging/$escaped$3 && sudo rm -r $staging\""
 }

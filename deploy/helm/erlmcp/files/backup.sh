@@ -91,13 +91,15 @@ archive() { # name of a backup
 	links=$(mktemp -d) || return 1
 	trap 'rm -rf "$links"' EXIT
 	mkdir "$links/$id.packs" && ln -s "$DIRECTORY/$1" "$links" || return 1
+	# A restore finds later removals of users in the newest backup, and withholds their files.
+	[ "$latest" = "$DIRECTORY/$1" ] || ln -s "$latest" "$links" || return 1
 	# shellcheck disable=SC2016 # for the inner shell
 	{
 		list_packs "$packs" "$1"
 		# Packs may have been deleted to make room. The latest ones then take their place.
 		list_packs "$packs" "$1" | are_all_present || list_packs "$packs" "${latest##*/}"
 	} | sort -u | print_present | xargs -r sh -c 'ln -s "$@" "$0"' "$links/$id.packs" &&
-		tar -C "$links" -chf - "$1" "$id.packs"
+		(cd "$links" && tar -chf - -- *)
 }
 
 case $1 in

@@ -107,7 +107,8 @@ receive_files() {
 	mkdir -m 700 "$RESTORED_FILES.part" && tar -C "$RESTORED_FILES.part" -xf - &&
 		mv "$RESTORED_FILES.part" "$RESTORED_FILES" || exit 1
 	[ "${POD_NAME##*-}" != 0 ] || return 0
-	ERLMCP_DATA_DIR=$RESTORED_FILES/data erlmcp-admin restore "$RESTORED_FILES"/*.backup --packs-only || exit 1
+	set -- "$RESTORED_FILES"/*.backup # a second one is newer, and only shows later removals
+	ERLMCP_DATA_DIR=$RESTORED_FILES/data erlmcp-admin restore "$1" --packs-only || exit 1
 	rm -rf "$RESTORED_FILES"
 }
 
