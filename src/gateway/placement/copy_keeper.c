@@ -10,6 +10,7 @@
 #include "gateway/frontend/members.h"
 #include "gateway/placement/home_report.h"
 #include "gateway/placement/home_table.h"
+#include "gateway/placement/placement.h"
 #include "lib/base/alloc.h"
 #include "lib/base/backoff.h"
 #include "lib/base/fnv.h"
@@ -22,7 +23,6 @@ enum {
 	VISITS_PER_EVENT = 32,
 	WRITES_MAX = 8,
 	HANDOVERS_MAX = 32,
-	HOLD_US = 300000,
 	RETRY_US = 250000,     /* it doubles up to a period */
 	LEAVING_US = 10000000, /* for how long a member's announcement holds */
 	EXIT_US = 5000000,
@@ -61,12 +61,12 @@ struct home {
 	struct queue link;      /* in copy_keeper.homes */
 	struct queue work_link; /* in copy_keeper.work, or unlinked */
 	struct copy_keeper *keeper;
-	char entry[HOME_ENTRY_ID_SIZE]; /* "" if the original is a pack */
-	struct home_name name;          /* only the server, for ROLE_SHARED */
 	int64_t rank;
 	int64_t removal_ms;
-	enum role role;
 	uint64_t generation;
+	enum role role;
+	char entry[HOME_ENTRY_ID_SIZE]; /* "" if the original is a pack */
+	struct home_name name;          /* only the server, for ROLE_SHARED */
 
 	bool is_busy; /* a pack, a transfer or a write is under way */
 	int64_t began_us;
@@ -77,13 +77,12 @@ struct home {
 	struct copy copy;
 	struct copy sent; /* what `copy` becomes if the transfer succeeds */
 	char sent_pack[PACK_NAME_SIZE];
-	bool has_copy;     /* its row names one that is not gone */
 	int64_t behind_us; /* since when the copy may lack changes, or COPY_NEVER */
+	bool has_copy;     /* its row names one that is not gone */
 	bool is_too_large;
 
+	bool is_final; /* if closed: it was packed with no process in it */
 	enum handover handover;
-	int64_t held_us;
-	bool is_final;     /* if closed: it was packed with no process in it */
 	uint64_t revision; /* if moving: of the row on which the write depends */
 };
 
@@ -795,12 +794,10 @@ static bool advance_handover(struct home *home, const struct home_row *row)
 		set_handover(home, HANDOVER_OPEN);
 	if (!keeper->is_leaving)
 		return true;
-	if (home->handover == HANDOVER_OPEN && may_begin_handover(home)) {
+	if (home->handover == HANDOVER_OPEN && may_begin_handover(home))
 		set_handover(home, HANDOVER_HELD);
-		home->held_us = now_us(keeper);
-	}
-	if (home->handover == HANDOVER_HELD && now_us(keeper) - home->held_us >= HOLD_US &&
-	    find_activity(home) != HOME_BUSY)
+	if (home->handover == HANDOVER_HELD && find_activity(home) != HOME_BUSY &&
+	    !placement_has_calls_for_home(keeper->gateway, &home->name))
 		set_handover(home, HANDOVER_CLOSED);
 	return true;
 }

@@ -15,7 +15,7 @@
  * While the node is leaving, a few homes at a time go through a *handover*, and the others are
  * served as usual:
  *
- *   OPEN -> HELD    calls for the home wait, and those that were admitted reach its instance
+ *   OPEN -> HELD    new calls for the home wait, and those that were admitted finish
  *        -> CLOSED  its instances stop and cannot start; it then takes the three steps
  *        -> MOVING  the write that makes its copy the original may take effect
  *

@@ -10,7 +10,9 @@
 #include "gateway/placement/home_report.h"
 #include "gateway/placement/home_rules.h"
 #include "gateway/placement/home_table.h"
+#include "gateway/placement/placement.h"
 #include "lib/base/alloc.h"
+#include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "replication/store/store.h"
 #include "testing.h"
@@ -32,6 +34,7 @@ struct node {
 	bool is_too_large;
 	bool has_entry;
 	bool has_changed;
+	bool has_admitted_call; /* which has yet to reach the instance */
 	enum home_activity activity;
 	struct pack_info packs[PACKS_MAX];
 	size_t n_packs;
@@ -337,6 +340,11 @@ enum home_activity upstream_set_find_home_activity(const struct upstream_set *se
 	return node_of(set)->activity;
 }
 
+bool placement_has_calls_for_home(const struct gateway *gw, const struct home_name *)
+{
+	return node_of(gw)->has_admitted_call;
+}
+
 static enum copy_access access_at(const struct node *node)
 {
 	return copies_find_access(&node->gateway, NULL, "alice");
@@ -424,7 +432,8 @@ static struct pack_info make_pack(const struct node *node, uint64_t generation)
 
 	(void)snprintf(pack.source, sizeof pack.source, "%u", (unsigned)node->member->disk);
 	(void)snprintf(pack.name, sizeof pack.name, "%zu", world.n_made);
-	assert_true(world.n_made < 256);
+	if (world.n_made >= ARRAY_LEN(world.made))
+		abort();
 	world.made[world.n_made++] = pack;
 	return pack;
 }
@@ -461,6 +470,7 @@ void pack_store_read(struct pack_store *store, const char *name, uint64_t offset
 	    (struct bytes_view){zeros, left < len ? left : len};
 }
 
+/* NOLINTNEXTLINE(readability-function-size): the parameters are those of upstream/packs.h */
 void pack_store_receive(struct pack_store *store, const char *name, uint64_t bytes, uint64_t offset,
                         struct bytes_view chunk, pack_done_fn *done, void *arg)
 {
@@ -903,6 +913,10 @@ TEST(a_handover_waits_for_calls_and_moves_the_last_change)
 
 	run(10);
 	heir = holder();
+	first->has_admitted_call = true;
+	expect_state(first, 20, "waiting");
+	assert_int_equal(access_at(first), COPY_ACCESS_HELD);
+	first->has_admitted_call = false;
 	first->activity = HOME_BUSY;
 	expect_state(first, 20, "waiting");
 	assert_int_equal(access_at(first), COPY_ACCESS_HELD);
