@@ -116,6 +116,15 @@ static struct sim_pack *find_pack(const struct queue *packs, const char *name)
 	return NULL;
 }
 
+/* As in upstream/packs.c, only a disk's own packs are ordered by their time alone. */
+static bool is_later(const struct sim_home_disk *disk, const struct pack_info *a,
+                     const struct pack_info *b)
+{
+	if (a->generation != b->generation && strtoull(a->disk, NULL, 16) != disk->id)
+		return a->generation > b->generation;
+	return a->time_ms > b->time_ms;
+}
+
 static const struct pack_info *find_latest(const struct sim_home_disk *disk, const char *source,
                                            bool must_be_stopped)
 {
@@ -124,7 +133,7 @@ static const struct pack_info *find_latest(const struct sim_home_disk *disk, con
 	QUEUE_EACH (const struct sim_pack, pack, &disk->packs, link) {
 		if (strcmp(pack->info.source, source) == 0 &&
 		    (pack->info.is_stopped || !must_be_stopped) &&
-		    (latest == NULL || pack->info.time_ms > latest->time_ms))
+		    (latest == NULL || is_later(disk, &pack->info, latest)))
 			latest = &pack->info;
 	}
 	return latest;

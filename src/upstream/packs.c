@@ -146,8 +146,19 @@ static struct pack *find_pack(struct pack_store *store, const char *name)
 	return NULL;
 }
 
+/* A pack that is made here is dated after the others of its source, whatever its generation. But a
+ * source that returns to its disk may have no packs left there, and a clock that has gone back. */
+enum order { BY_TIME, BY_GENERATION };
+
+static bool is_earlier(const struct pack_info *a, const struct pack_info *b, enum order order)
+{
+	if (order == BY_GENERATION && a->generation != b->generation)
+		return a->generation < b->generation;
+	return a->time_ms < b->time_ms;
+}
+
 static const struct pack_info *find_latest(struct pack_store *store, const char *source,
-                                           bool must_be_stopped)
+                                           bool must_be_stopped, enum order order)
 {
 	const struct pack_info *latest = NULL;
 
@@ -155,7 +166,7 @@ static const struct pack_info *find_latest(struct pack_store *store, const char 
 		if (strcmp(pack->info.source, source) != 0 ||
 		    (must_be_stopped && !pack->info.is_stopped))
 			continue;
-		if (latest == NULL || pack->info.time_ms >= latest->time_ms)
+		if (latest == NULL || !is_earlier(&pack->info, latest, order))
 			latest = &pack->info;
 	}
 	return latest;
@@ -530,7 +541,7 @@ static void report_latest(struct job *job, const struct pack_info *latest)
 }
 
 /* The job has made job->order.info durable. */
-static void finish_with_new_pack(struct job *job)
+static void finish_with_new_pack(struct job *job, enum order order)
 {
 	struct pack_store *store = job->store;
 	const char *source = job->order.info.source;
@@ -538,8 +549,8 @@ static void finish_with_new_pack(struct job *job)
 	const struct pack_info *latest;
 
 	add_pack(store, &job->order.info);
-	latest = find_latest(store, source, false);
-	stopped = find_latest(store, source, true);
+	latest = find_latest(store, source, false, order);
+	stopped = find_latest(store, source, true, order);
 	QUEUE_EACH (struct pack, pack, source_chain(store, source), source_link) {
 		if (strcmp(pack->info.source, source) != 0 || &pack->info == latest ||
 		    &pack->info == stopped)
@@ -645,7 +656,7 @@ static void write_chunk(struct job *job)
 static void finish_receive(struct job *job)
 {
 	if (!has_failed(job) && job->result.offset == job->order.info.bytes)
-		finish_with_new_pack(job);
+		finish_with_new_pack(job, BY_GENERATION);
 	else
 		finish(job);
 }
@@ -659,7 +670,7 @@ static void begin_receive(struct job *job)
 		return;
 	}
 	job->result.offset = pack->info.bytes;
-	report_latest(job, find_latest(job->store, pack->info.source, false));
+	report_latest(job, find_latest(job->store, pack->info.source, false, BY_GENERATION));
 	finish_later(job);
 }
 
@@ -734,7 +745,7 @@ static void on_packer_exit(void *arg, const struct subprocess_result *result)
 	if (job->order.unpacks)
 		finish(job);
 	else
-		finish_with_new_pack(job);
+		finish_with_new_pack(job, BY_TIME);
 }
 
 static void start_packer(struct job *job)
@@ -807,7 +818,8 @@ static bool is_current(const struct pack_info *pack, const struct job *job)
 /* An emptied home needs a pack, or else an earlier one would bring its deleted files back. */
 static void decide_on_packing(struct job *job)
 {
-	const struct pack_info *latest = find_latest(job->store, job->order.info.source, false);
+	const struct pack_info *latest =
+	    find_latest(job->store, job->order.info.source, false, BY_TIME);
 
 	if (!has_failed(job) && latest != NULL && is_current(latest, job)) {
 		job->result.outcome = PACK_UNCHANGED;

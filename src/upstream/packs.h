@@ -3,7 +3,8 @@
  *
  * Of each source, the store keeps the latest pack, and the latest one of a stopped instance. It
  * deletes an earlier pack of that source once a successor is complete, verified and synced, and
- * deletes nothing else unless it is told to. It knows nothing of members, rows or removals.
+ * deletes nothing else unless it is told to. It knows nothing of members, rows or removals. A
+ * pack that it has made is always the latest; one that it receives is ordered by generation first.
  *
  * Every operation calls done exactly once, on a later iteration of the loop, unless the store is
  * closed first. done may be NULL, and may start other operations. Arguments are copied. There are

@@ -652,6 +652,24 @@ TEST(next_holder_of_a_name_replaces_no_pack_and_deleting_spares_it)
 	sh("test -z \"$(ls a/.packs)\"");
 }
 
+TEST(receiver_orders_packs_by_generation_before_their_time)
+{
+	const struct pack_info first = pack(PACK_DONE);
+	struct pack_request earlier = request;
+	struct pack_info second;
+
+	load(&b);
+	send_pack(&first, PACK_DONE);
+	earlier.generation--;
+	pack_store_pack(a.store, &earlier, on_done, NULL);
+	expect(PACK_DONE);
+	second = *pack_store_next(a.store, NULL, NULL);
+	assert_int_equal(second.generation, earlier.generation);
+	send_pack(&second, PACK_DONE);
+	assert_int_equal(count_packs(&b, NULL), 1);
+	assert_string_equal(pack_store_next(b.store, NULL, NULL)->name, first.name);
+}
+
 TEST(load_finds_restored_packs_and_keeps_those_of_a_later_format)
 {
 	(void)pack(PACK_DONE);
