@@ -298,9 +298,9 @@ static bool overrules(const struct home_facts *facts, const struct home_row *row
  * before the table knew of the original. */
 static bool is_unexpected(const struct home_facts *facts, const struct home_row *row)
 {
-	if (row->may_return)
-		return false;
-	return facts->is_unwarned || (facts->rank < row->rank && row->former_rank == 0);
+	if (facts->is_unwarned)
+		return true;
+	return !row->may_return && facts->rank < row->rank && row->former_rank == 0;
 }
 
 static enum home_step decide_on_other(const struct home_facts *facts, struct home_row *row)
@@ -322,6 +322,7 @@ static enum home_step decide_on_other(const struct home_facts *facts, struct hom
 	if (!is_unexpected(facts, row))
 		return stand_in(facts, row);
 	row->former_rank = facts->rank;
+	row->may_return = false;
 	record_set_aside(row, facts->now_ms);
 	return HOME_STEP_WRITE;
 }

@@ -47,8 +47,9 @@ struct home_tracker {
 	int64_t created_us;
 	unsigned calls;
 	unsigned checks_left;
-	bool has_first_files;  /* the call that wrote them has yet to leave */
-	bool expects_no_files; /* the instance was last told that no node has any, and had none */
+	int64_t unread_until_us; /* results wait so long for a disk that has failed */
+	bool has_first_files;    /* the call that wrote them has yet to leave */
+	bool expects_no_files;   /* the instance was last told that no node has any, and had none */
 	uint64_t avoided;
 	int64_t avoided_until_us;
 	/* home_table_count_changes() when the original was found here with nothing to do, or 0. */
@@ -347,22 +348,43 @@ static void record_telling(const struct home_tracker *tracker, struct view *view
 	home_table_write(tracker->trackers->table, &view->row, NULL, NULL);
 }
 
+static void check_for_first_files(struct home_tracker *tracker)
+{
+	probe(tracker);
+	tracker->has_first_files = look(tracker).rank != 0;
+}
+
+/* A disk that is merely slow answers a repetition. */
+static bool is_still_unread(struct home_tracker *tracker)
+{
+	if (tracker->is_probed || now_us(tracker) >= tracker->unread_until_us)
+		return false;
+	check_for_first_files(tracker);
+	return !tracker->is_probed;
+}
+
 void home_tracker_on_result(struct home_tracker *tracker)
 {
 	if (look(tracker).rank != 0 || tracker->calls >= PROMPT_CHECKS)
 		return;
 	tracker->calls++;
-	probe(tracker);
-	tracker->has_first_files = look(tracker).rank != 0;
+	check_for_first_files(tracker);
+	tracker->unread_until_us = tracker->is_probed ? 0 : now_us(tracker) + PAUSE_US;
 }
 
 bool home_tracker_holds_results(struct home_tracker *tracker)
 {
 	const struct home_trackers *trackers = tracker->trackers;
-	const struct view view = look(tracker);
-	const bool is_on_record = view.has_row && !home_rules_is_lost(&view.row);
+	struct view view;
+	bool is_on_record;
 
-	if (view.rank == 0 || !home_table_is_used(trackers->table))
+	if (!home_table_is_used(trackers->table))
+		return false;
+	if (is_still_unread(tracker))
+		return true;
+	view = look(tracker);
+	is_on_record = view.has_row && !home_rules_is_lost(&view.row);
+	if (view.rank == 0)
 		return false;
 	if (is_on_record && (is_here(tracker, &view) || !tracker->use.is_unwarned))
 		return false;

@@ -184,6 +184,18 @@ TEST(older_generation_is_not_newer_for_having_a_faster_clock)
 	assert_int_equal(row.loss_generation, 3);
 }
 
+TEST(rival_first_write_after_a_loss_is_told_to_be_set_aside)
+{
+	struct home_row row = unpacked_row();
+	struct home_facts facts = facts_at(third, row.rank + 1);
+
+	assert_true(row.may_return);
+	facts.is_unwarned = true;
+	expect(&facts, &row, HOME_STEP_WRITE);
+	assert_true(row.has_set_aside);
+	expect(&facts, &row, HOME_STEP_SET_ASIDE);
+}
+
 TEST(files_without_a_copy_are_lost_and_each_loss_is_told)
 {
 	struct home_facts facts = facts_at(third, 0);
