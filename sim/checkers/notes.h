@@ -6,13 +6,17 @@
  * "Restored" and "lost" settle the debt, but are allowed only for a note that is *forfeit*: a disk
  * was lost, or its member was removed without a handover, while no other had a copy. "Set aside"
  * settles it too, because the note is still on its disk: only the removal of its user may delete
- * the last copy of a note. */
+ * the last copy of a note.
+ *
+ * A node that cannot read its disk cannot record a new home either. It holds the result only for a
+ * second, so the notes in such a home are not owed until the table names it. */
 #ifndef SIM_CHECKERS_NOTES_H
 #define SIM_CHECKERS_NOTES_H
 
 #include "sim/world.h"
 
 struct note_set;
+struct sim_home;
 struct sim_home_disk;
 
 /* The tools of a server with a home. The argument "call" is the number of the note to write. */
@@ -34,10 +38,8 @@ struct notes *notes_new(void);
 /* Return the number of a new note for a call, or 0 if the run has had enough of them. */
 unsigned notes_add(struct world *w, const struct note_call *call);
 
-/* Record that a server has listed the notes of a home on a disk, after writing `note` unless that
- * is 0. */
-void notes_on_use(struct world *w, const struct sim_home_disk *disk, const struct note_set *set,
-                  unsigned note);
+/* Record that a server has listed the notes of a home, after writing `note` unless that is 0. */
+void notes_on_use(struct world *w, const struct sim_home *home, unsigned note);
 
 /* Verify the JSON-RPC response to a call. Returns whether it is a result from the user's own files.
  */

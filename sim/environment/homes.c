@@ -149,8 +149,12 @@ bool sim_homes_fail(struct node *node)
 {
 	struct sim_homes *all = node->world->homes;
 
-	return !process_fault_point(node) ||
-	       (all->nodes[node->index].failing > 0 && world_chance(&all->random, 50));
+	if (!process_fault_point(node))
+		return true;
+	if (all->nodes[node->index].failing == 0 || world_chance(&all->random, 50))
+		return false;
+	all->nodes[node->index].failed_us = node->world->now_us;
+	return true;
 }
 
 int64_t sim_homes_wall_ms(struct node *node)

@@ -183,7 +183,7 @@ static void finish_note_call(void *arg, const char *text)
 	}
 	world_trace(server->world, server->home->disk->node, "server",
 	            "%" PRIu64 " writes note %u in %s", server->id, note, server->home->entry.id);
-	notes_on_use(server->world, server->home->disk, &server->home->notes, note);
+	notes_on_use(server->world, server->home, note);
 	send_message(server->home_output,
 	             json_pack("{s:O, s:{s:[], s:{s:o}}}", "id", json_array_get(call, 0), "result",
 	                       "content", "structuredContent", "notes", listed));
