@@ -87,7 +87,7 @@ def test_handover_under_load(lab):
                 return
 
     def find_logs(node):
-        return list(pathlib.Path(node.data).glob("homes/*/home/log"))
+        return list(pathlib.Path(node.data).glob("homes/*/*/log"))
 
     def has_both_logs():
         return sum(len(find_logs(node)) for node in lab.nodes) == 2
