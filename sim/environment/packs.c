@@ -416,6 +416,7 @@ void pack_store_read(struct pack_store *store, const char *name, uint64_t offset
 	op->len = len;
 }
 
+/* NOLINTNEXTLINE(readability-function-size): upstream/packs.h declares it so */
 void pack_store_receive(struct pack_store *store, const char *name, uint64_t bytes, uint64_t offset,
                         struct bytes_view chunk, pack_done_fn *done, void *arg)
 {
