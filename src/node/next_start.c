@@ -8,7 +8,9 @@
 #include "lib/control/server.h"
 #include "lib/net/listener.h"
 #include "lib/net/socket.h"
+#include "node/cli/arguments.h"
 #include "node/cli/cli.h"
+#include "node/cli/options.h"
 #include "node/cli/remote.h"
 #include "node/cli/start_settings.h"
 #include "node/feature/problems.h"
@@ -100,6 +102,19 @@ bool next_start_report_frozen(json_t *list, const struct node_config *config, bo
 	return true;
 }
 
+/* The option asks whether a downgrade is still possible, so no answer must not count as yes. */
+static void report_unknown_state_version(const struct prediction *p)
+{
+	const struct config_problems problems = {
+	    .list = p->list,
+	    .setting = "state_version_max",
+	    .suggestion = "run this command on a running member, as the node's user"};
+
+	if (cli_flag_is_set(p->cli, "--online") && cli_has_option(p->cli, "--state-version-max"))
+		config_problems_add(&problems, PROBLEM_ERROR, 0,
+		                    "cannot check the state version: no node responds");
+}
+
 void next_start_predict(json_t *list, const struct cli *c, enum next_start next)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
@@ -109,8 +124,11 @@ void next_start_predict(json_t *list, const struct cli *c, enum next_start next)
 	json_auto_t *status = NULL;
 	AUTO_ERROR error = {0};
 
-	if (control_call(&request, &reply) != ST_OK)
+	if (control_call(&request, &reply) != ST_OK) {
+		if (next == NEXT_START_ELSEWHERE)
+			report_unknown_state_version(&p);
 		return;
+	}
 	status = json_parse(buf_view(&reply.out));
 	p.status = status;
 	predict_data(&p);

@@ -15,7 +15,8 @@ enum next_start {
 };
 
 /* Add to the result of config_check() what would keep the local node from starting again with the
- * settings of c. The node needs no quorum for that. Adds nothing unless it responds. Blocks. */
+ * settings of c. The node needs no quorum for that. If it does not respond, only the check before
+ * a downgrade gets an error. Blocks. */
 void next_start_predict(json_t *list, const struct cli *c, enum next_start next);
 
 /* Return whether the node is frozen, after adding that to list: as an error if online, otherwise as

@@ -287,12 +287,17 @@ def test_too_late_to_downgrade():
         try:
             refused = first.shell("erlmcp", "restart", **{HOLD: str(PREVIOUS)}, ERLMCP_LOG_DIR=logs)
             assert f"the cluster state has version {CURRENT}" in refused.stderr
+            refused = first.shell("erlmcp", "restart", "--audit-log", lab.directory)
+            assert "audit_log is a directory" in refused.stderr
             assert first.running()
             first.exit_expected = True
             restarted = first.shell("erlmcp", "restart", "--now", ERLMCP_LOG_DIR=logs)
             assert restarted.returncode == 0, restarted
         finally:
             first.run("erlmcp", "stop", "--now")
+        unanswered = check_downgrade(first)
+        assert unanswered.returncode == 78
+        assert "cannot check the state version: no node responds" in unanswered.stdout
 
 
 class Account:

@@ -71,18 +71,27 @@ static void validate_audit(json_t *list, const struct node_config *config, const
 	const struct config_problems file = {
 	    list, "audit_log", audit->path,
 	    "use a directory that exists and that the node's user can write to"};
+	const struct config_problems directory = {list, "audit_log", audit->path,
+	                                          "name a file in it"};
 	const struct config_problems proxies = {list, "http_trusted_proxies", NULL,
 	                                        "write a list such as 10.0.0.5,192.168.0.0/16"};
 	char message[CONFIG_MESSAGE_MAX];
 	struct address_ranges ranges;
 	char path[CONFIG_PATH_MAX];
+	struct stat info;
 	const char *dir;
 
 	if (!address_ranges_parse(audit->trusted_proxies, &ranges))
 		config_problems_add(&proxies, PROBLEM_ERROR, 0,
 		                    "http_trusted_proxies has an invalid address, or too many");
 	if (audit->path[0] == '\0' || strcmp(audit->path, "stdout") == 0 ||
-	    strcmp(audit->path, "-") == 0 || access(audit->path, W_OK) == 0)
+	    strcmp(audit->path, "-") == 0)
+		return;
+	if (stat(audit->path, &info) == 0 && S_ISDIR(info.st_mode)) {
+		config_problems_add(&directory, PROBLEM_ERROR, 0, "audit_log is a directory");
+		return;
+	}
+	if (access(audit->path, W_OK) == 0)
 		return;
 	memcpy(path, audit->path, sizeof path);
 	dir = dirname(path);
