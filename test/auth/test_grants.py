@@ -256,7 +256,7 @@ def test_kill_during_refresh(site, victim):
         pool.submit(site.users[2].call, "notes_whoami")
         wait_until(lambda: site.sessions[2] in rejections(site), 30, "a second node needs a token")
         killed.kill9()
-        lab.leader_without(killed)
+        lab.wait_failover(killed)
         calls = [pool.submit(survivors[i % 2].call, "notes_read") for i in range(CALLS)]
         notes.on_token = lambda form: None
     answers = [call.result() for call in calls]

@@ -113,7 +113,7 @@ def test_late_result():
         client = lab.client()
         late = start_gated(lab, client, "write", "late")
         lab.isolate(lab.nodes[OWNER])
-        lab.leader_without(lab.nodes[OWNER])
+        lab.wait_failover(lab.nodes[OWNER])
         # This call waits until the owner has been unreachable for 2 s, and then moves the instance.
         moved = client.listen(THIRD, request(client, THIRD, "write", name="moved"))
         assert "MOVED" in json.dumps(moved), moved
@@ -173,7 +173,7 @@ def test_rejoining_owner_finishes_its_calls():
                 assert text_of(call.next_message()).startswith("Outcome unknown")
 
         lab.isolate(owner)
-        lab.leader_without(owner)
+        lab.wait_failover(owner)
         assert_unknown_at(THIRD)
         assert "MOVED" in json.dumps(
             client.listen(THIRD, request(client, THIRD, "write", name="moved"))

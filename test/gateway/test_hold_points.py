@@ -52,7 +52,7 @@ def test_owner_fails_after_begin(lab):
         held.wait_reached()
         lab.nodes[OWNER].kill9()
     connection.close()
-    lab.leader_without(lab.nodes[OWNER])
+    lab.wait_failover(lab.nodes[OWNER])
     assert text_of(client.listen(THIRD, request(client, THIRD, "write", name="begun"))).startswith(
         "Outcome unknown"
     )

@@ -491,7 +491,7 @@ def test_late_outcomes(site):
         wait_until(lambda: site.asked("unsent"), 60, "the second call is dispatched")
 
         owner.pause()
-        lab.leader_without(owner)
+        lab.wait_failover(owner)
         for user, request in requests.items():
             user.node = other
             assert "Outcome unknown" in str(sse.last_message(user.send("POST", request)))
