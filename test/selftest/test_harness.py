@@ -346,7 +346,12 @@ def test_every_test_has_a_tier():
 
 def test_ci_omits_no_file():
     """CI leaves out only these Meson tests"""
-    assert omitted_from("test", "lint", "ci") == {"kubernetes", "one mutant"}
+    assert omitted_from("test", "lint", "ci") == {
+        "kubernetes",
+        "one mutant",
+        "seeds from 17",
+        "seeds from 29",
+    }
 
 
 def test_every_area_has_a_job():

@@ -58,8 +58,9 @@ test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-resta
 test('kept subscriptions', sim_exe, args: ['--plan', files('kept/subscriptions.plan')], suite: kept_suite, timeout: 240)
 test('same seed, same run', find_program('same.sh'), args: sim_exe, suite: long_suites, timeout: 120)
 # Seeds 1 to 40 run with sanitizers, and 101 to 200 without. To keep `make test` short, it leaves all
-# but the first 4 to CI. Each range is: first seed, count, suites.
-seed_ranges = [[1, 4, 'sim'], [5, 12, long_suites], [17, 12, long_suites], [29, 12, long_suites]]
+# but the first 4 to CI, which leaves 17 to 40 to the release tests. Each range is: first seed, count, suites.
+release_suites = ['area-simulator', 'release-seeds']
+seed_ranges = [[1, 4, 'sim'], [5, 12, long_suites], [17, 12, release_suites], [29, 12, release_suites]]
 if not sanitized
   seed_ranges = [[101, 50, ['sim', 'ci-simulator']], [151, 50, ['sim', 'ci-simulator']]]
 endif
