@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import team
+from apply_cluster import Cluster
 from catalog import upstream
 from gateway import Gateway
 from host import previous_release
@@ -235,6 +236,17 @@ def test_validate_revision(release):
             "warning: cannot check the revision in force"
             in node.run("erlmcp", "validate", "--online").stdout
         )
+
+
+def test_working_member_is_not_silent():
+    """a member that answers pings may take longer than a silent one is given"""
+    with Cluster(1).serve("notes") as lab, ThreadPoolExecutor() as pool:
+        node = lab.nodes[0]
+        with node.hold("in_user_search") as held:
+            search = pool.submit(node.admin, "calls", "--user", "nobody", code=64)
+            held.wait_reached()
+            lab.pass_time(3)
+        assert "unknown user" in search.result().stderr
 
 
 def test_slow_commands_stall_no_loop():

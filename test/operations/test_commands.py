@@ -279,17 +279,6 @@ def test_cut_lists_continue():
         assert [line[-1] for line in lines if " | " in line] == list("1234567")
 
 
-def test_working_member_is_not_silent():
-    """a member that answers pings may take longer than a silent one is given"""
-    with Cluster(1).serve("notes") as lab, concurrent.futures.ThreadPoolExecutor() as pool:
-        node = lab.nodes[0]
-        with node.hold("in_user_search") as held:
-            search = pool.submit(node.admin, "calls", "--user", "nobody", code=64)
-            held.wait_reached()
-            lab.pass_time(3)
-        assert "unknown user" in search.result().stderr
-
-
 def test_many_upstreams(tmp_path):
     """many upstreams have one line each, and no failure is left out"""
     tools = [f"tool_number_{i}" for i in range(20)]
