@@ -1,10 +1,12 @@
 #!/bin/sh
 # Saves a backup of the local node as BACKUP_DIRECTORY/TIME-CLUSTER_ID.backup, and keeps the newest
-# BACKUP_KEEP backups of that cluster. erlmcp-backup.service runs this script.
+# BACKUP_KEEP backups of that cluster. The packs of the node's homes go to CLUSTER_ID.packs in the same
+# directory. erlmcp-backup.service runs this script.
 set -eu
 umask 077
 admin=$(dirname "$0")/../bin/erlmcp-admin
-# The node reports this file's modification time as erlmcp_last_backup_timestamp_seconds.
+# The node reports this file's modification time as erlmcp_last_backup_timestamp_seconds. Its line
+# tells `user remove` how long backups are kept: BACKUP_KEEP, and the seconds between two backups or 0.
 stamp=$ERLMCP_DATA_DIR/last-backup
 # The node's unit does not let it write to the backup directory.
 written=$ERLMCP_DATA_DIR/scheduled.backup
@@ -24,6 +26,12 @@ remove_temporary_files() {
 delete_old() { # cluster ID, name of the new backup
 	cd "$BACKUP_DIRECTORY"
 	printf '%s\n' ????????T??????Z-"$1".backup | grep -vxF "$2" | sort -r | tail -n "+$BACKUP_KEEP" | xargs rm -f --
+}
+
+# The median is not affected by an occasional backup out of turn, or by downtime.
+print_interval() { # cluster ID
+	stat -c %Y "$BACKUP_DIRECTORY"/*-"$1".backup | sort -n | awk 'NR > 1 { print $1 - last } { last = $1 }' |
+		sort -n | awk '{ gap[NR] = $1 } END { print gap[int(NR / 2) + 1] + 0 }'
 }
 
 [ -e "$stamp" ] || touch -d @0 "$stamp"
@@ -47,6 +55,9 @@ name=$(date -u +%Y%m%dT%H%M%SZ)-$cluster.backup
 sync "$incomplete"
 mv "$incomplete" "$BACKUP_DIRECTORY/$name"
 sync "$BACKUP_DIRECTORY"
-touch "$stamp"
 echo "saved $BACKUP_DIRECTORY/$name"
-delete_old "$cluster" "$name"
+(delete_old "$cluster" "$name")
+
+# A failure leaves the backup in place, and the stamp old, so that it raises the alert.
+"$admin" backup packs "$BACKUP_DIRECTORY/$name"
+echo "$BACKUP_KEEP $(print_interval "$cluster")" >"$stamp"

@@ -24,6 +24,9 @@ sim_src += files('checkers/outcome.c', 'workloads/denied_user.c')
 sim_src += files('checkers/reissue.c', 'workloads/reissuer.c')
 # Conflicting logs after the loss of committed entries.
 sim_src += files('checkers/conflict.c')
+# Users' homes, their copies and their handovers.
+sim_src += files('checkers/notes.c', 'environment/homes.c', 'environment/packs.c',
+  'workloads/note_taker.c', 'workloads/retirement.c')
 sim_inc = include_directories('..')
 # In-memory storage for libraft, shared with the consensus unit tests.
 disk_lib = static_library('erlmcp_sim_disk', 'environment/chunks.c', 'environment/disk.c', 'environment/disk_image.c', 'environment/disk_shadow.c',

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/array.h"
 #include "lib/base/prng.h"
 #include "sim/workloads/connection_flood.h"
 #include "sim/world.h"
@@ -43,6 +44,11 @@ static unsigned enable_percent(enum fault_kind kind)
 	case FAULT_UPSTREAM_CUT:
 	case FAULT_UPSTREAM_CHANGE:
 	case FAULT_UPSTREAM_REMOVE:
+	case FAULT_HOMES_LOST: /* these five are scheduled by add_homes() */
+	case FAULT_HOMES_BACK:
+	case FAULT_HOMES_SLOW:
+	case FAULT_HOMES_ERROR:
+	case FAULT_USER_REMOVE:
 		return 0;
 	case FAULT_DRIFT_WILD:
 	case FAULT_FREEZE:
@@ -101,7 +107,8 @@ bool plan_has_state(const struct plan *p, enum plan_state state)
 
 bool plan_has_credentials(const struct plan *p)
 {
-	return p->keys != 0 || p->denials != 0 || plan_has_state(p, PLAN_STATE_USER);
+	return p->keys != 0 || p->denials != 0 || p->homes != 0 ||
+	       plan_has_state(p, PLAN_STATE_USER);
 }
 
 /* Choose a random magnitude for a fault. The unit depends on its kind. */
@@ -131,12 +138,15 @@ static int64_t random_amount(struct prng *p, enum fault_kind kind)
 	case FAULT_DISK_ERROR:
 	case FAULT_SNAPSHOT_ERROR:
 	case FAULT_META_ERROR:
+	case FAULT_HOMES_LOST:
 		return prng_range(p, 0, 1);
 	case FAULT_ROT:
 		return prng_range(p, 0, 1 << 20);
 	case FAULT_CHUNKS_SLOW:
+	case FAULT_HOMES_SLOW:
 		return prng_range(p, 1, prng_next(p) & 1 ? 50 : 2000);
 	case FAULT_CHUNKS_ERROR:
+	case FAULT_USER_REMOVE:
 		return prng_range(p, 0, 2);
 	case FAULT_SNAPSHOTTER_CRASH:
 	case FAULT_FETCH_CRASH:
@@ -172,6 +182,7 @@ static int64_t random_duration_us(struct prng *p, enum fault_kind kind)
 	case FAULT_CHUNKS_POWER:
 	case FAULT_SNAPSHOTTER_CRASH:
 	case FAULT_FETCH_CRASH:
+	case FAULT_USER_REMOVE:
 		return 0;
 	case FAULT_ROT: /* detected on the next read, or immediately */
 		return prng_next(p) & 1 ? 0 : prng_range(p, MS, 2 * SECOND);
@@ -650,6 +661,66 @@ static void add_reissues(uint64_t seed, bool may_lengthen, struct plan *plan)
 	}
 }
 
+/* Lose a disk of homes, or remove a member, which may have failed just before. Either often comes
+ * back. */
+static void add_loss_of_homes(struct prng *p, struct plan *plan)
+{
+	struct plan_fault loss =
+	    random_fault(p, prng_next(p) & 1 ? FAULT_HOMES_LOST : FAULT_MEMBER_LEAVE, plan);
+	struct plan_fault other = {.kind = FAULT_POWER, .a = loss.a};
+
+	loss.at_us = prng_range(p, 5 * SECOND, plan->length_us - 1);
+	append_fault(plan, loss);
+	if (loss.kind == FAULT_MEMBER_LEAVE && prng_next(p) & 1) {
+		other.at_us = loss.at_us - prng_range(p, 1, 2 * SECOND);
+		other.duration_us = prng_range(p, 3 * SECOND, 8 * SECOND);
+		append_fault(plan, other);
+	}
+	if (prng_next(p) & 1)
+		return;
+	other.kind = loss.kind == FAULT_HOMES_LOST ? FAULT_HOMES_BACK : FAULT_MEMBER_JOIN;
+	other.at_us = prng_range(p, loss.at_us, plan->length_us - 1);
+	other.duration_us = loss.duration_us;
+	append_fault(plan, other);
+}
+
+/* In half of the runs without MCP clients, let users keep notes in homes. The faults are replaced
+ * with those that matter to them, apart from growth and the joins of further nodes. */
+static void add_homes(uint64_t seed, struct plan *plan)
+{
+	static const enum fault_kind kinds[] = {
+	    FAULT_CRASH,      FAULT_POWER,       FAULT_STOP,  FAULT_DRAIN,
+	    FAULT_PAUSE,      FAULT_STALL,       FAULT_SPLIT, FAULT_SPLIT_ONE_WAY,
+	    FAULT_PARTITION,  FAULT_RESET,       FAULT_SLOW,  FAULT_WALL,
+	    FAULT_HOMES_SLOW, FAULT_HOMES_ERROR, FAULT_WIPE,  FAULT_USER_REMOVE};
+	static const enum plan_state states[] = {PLAN_STATE_SESSION, PLAN_STATE_SESSION,
+	                                         PLAN_STATE_USER, PLAN_STATE_CLUSTER};
+	struct prng p = world_derive_prng(seed, 176);
+	size_t n_kept = 0;
+
+	if (seed <= MUTANT_SEEDS || plan->mcp != 0 || plan->nodes < 2 || plan->nodes > 5 ||
+	    plan->length_us < 8 * SECOND || prng_next(&p) % 2 == 0)
+		return;
+	plan->homes = 1;
+	plan->mcp = 2;
+	plan->old_release_node = 0;
+	plan->n_upstreams = (unsigned)prng_range(&p, 1, 2);
+	for (unsigned i = 0; i < plan->n_upstreams; i++)
+		plan->upstreams[i].state = states[prng_next(&p) % ARRAY_LEN(states)];
+	for (size_t i = 0; i < plan->n; i++) {
+		const enum fault_kind kind = plan->faults[i].kind;
+
+		if (kind == FAULT_SEEDS || kind == FAULT_MEMBER_JOIN ||
+		    kind == FAULT_MEMBER_STANDBY || kind == FAULT_MEMBER_REPLACE)
+			plan->faults[n_kept++] = plan->faults[i];
+	}
+	plan->n = n_kept;
+	for (int64_t n = prng_range(&p, 1, 10); n > 0; n--)
+		append_fault(plan, random_fault(&p, kinds[prng_next(&p) % ARRAY_LEN(kinds)], plan));
+	for (int64_t n = prng_range(&p, 0, 2); n > 0; n--)
+		add_loss_of_homes(&p, plan);
+}
+
 bool plan_is_rolling_restart(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -711,6 +782,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_authorization(seed, ret);
 	add_growth(seed, ret);
 	add_reissues(seed, length_us == 0, ret);
+	add_homes(seed, ret);
 	ret->default_timeouts = seed % 2 == 0;
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
@@ -755,6 +827,8 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "revisions 1\n");
 	if (p->denials)
 		fprintf(out, "denials 1\n");
+	if (p->homes)
+		fprintf(out, "homes 1\n");
 	if (p->reissues)
 		fprintf(out, "reissues 1\n");
 	if (p->logins)
@@ -850,6 +924,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		         sscanf(text, "grants %u", &p.grants) == 1 ||
 		         sscanf(text, "revisions %u", &p.revisions) == 1 ||
 		         sscanf(text, "denials %u", &p.denials) == 1 ||
+		         sscanf(text, "homes %u", &p.homes) == 1 ||
 		         sscanf(text, "reissues %u", &p.reissues) == 1 ||
 		         sscanf(text, "keys %u", &p.keys) == 1 ||
 		         sscanf(text, "logins %u", &p.logins) == 1)
@@ -860,7 +935,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 	if (p.nodes < 1 || p.nodes > SIM_VOTERS_MAX || p.standbys > SIM_STANDBYS_MAX ||
 	    p.rtt_ms > SIM_RTT_MAX_MS || p.remote > p.nodes || p.budget >= PLAN_BUDGETS ||
 	    p.growth >= PLAN_GROWTHS || p.length_us <= 0 || (p.mcp >= 2) != (p.n_upstreams > 0) ||
-	    (p.denials && p.n_upstreams == 0))
+	    ((p.denials || p.homes) && p.n_upstreams == 0))
 		return ST_MALFORMED;
 	*ret = p;
 	return ST_OK;

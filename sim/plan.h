@@ -23,7 +23,7 @@
 #include <stdio.h>
 
 #include "lib/base/status.h"
-#include "sim/limits.h"
+#include "sim/bounds.h"
 
 /* All fault kinds, as X(enum suffix, keyword in schedule files, description for the legend and
  * report). a, b and `amount` are the fields of struct plan_fault. */
@@ -108,7 +108,17 @@
 	X(UPSTREAM_CUT, "server-cut", "connections to HTTP upstream a are reset; new ones fail")   \
 	X(UPSTREAM_CHANGE, "server-change",                                                        \
 	  "upstream a's entry in the configuration file changes")                                  \
-	X(UPSTREAM_REMOVE, "server-remove", "upstream a is removed from the file, and added later")
+	X(UPSTREAM_REMOVE, "server-remove",                                                        \
+	  "upstream a is removed from the file, and added later")                                  \
+	X(HOMES_LOST, "homes-lost",                                                                \
+	  "node a crashes and restarts with an empty disk of homes (amount 1: and of data)")       \
+	X(HOMES_BACK, "homes-back",                                                                \
+	  "node a crashes and restarts with the disk of homes that it has lost")                   \
+	X(HOMES_SLOW, "homes-slow",                                                                \
+	  "operations on node a's homes and packs take up to `amount` ms")                         \
+	X(HOMES_ERROR, "homes-error", "half of the operations on node a's homes and packs fail")   \
+	X(USER_REMOVE, "user-remove",                                                              \
+	  "an operator removes user `amount`, and gives out the name again")
 
 enum fault_kind {
 #define FAULT_ENUM(name, word, text) FAULT_##name,
@@ -188,6 +198,9 @@ struct plan {
 	/* Nonzero if users with tight limits, who lose their access during calls, replace the MCP
 	 * clients. Needs upstreams. */
 	unsigned denials;
+	/* Nonzero if the upstreams have homes, and users who keep notes in them replace the MCP
+	 * clients. Needs upstreams, which must all use stdio and must not be "shared". */
+	unsigned homes;
 	/* Nonzero if MCP clients start tasks in sessions, resend calls that were answered, and
 	 * abandon their sessions instead of deleting them. */
 	unsigned retention;

@@ -8,9 +8,11 @@
 
 #include "sim/checkers/check.h"
 #include "sim/checkers/liveness.h"
+#include "sim/checkers/notes.h"
 #include "sim/environment/budget.h"
 #include "sim/environment/delivery.h"
 #include "sim/environment/growth.h"
+#include "sim/environment/homes.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/network.h"
 #include "sim/environment/process.h"
@@ -22,6 +24,7 @@
 #include "sim/workloads/key_holder.h"
 #include "sim/workloads/login_client.h"
 #include "sim/workloads/mcp_client.h"
+#include "sim/workloads/note_taker.h"
 #include "sim/workloads/object.h"
 #include "sim/workloads/operator.h"
 #include "sim/workloads/reader.h"
@@ -283,6 +286,7 @@ static const struct {
     {"call-", "a tool call ended without a response"},
     {"cancel", "an MCP client canceled its call"},
     {"server", "a process or HTTP session of an upstream starts, gets a call or stops"},
+    {"home", "a home or pack is made, moved or deleted"},
     {"tool", "a tool starts executing a call"},
     {"effect", "a tool performs a side effect"},
     {"heal", "all faults have ended"},
@@ -336,6 +340,7 @@ static void run_tick(struct world *w)
 	key_holders_tick(w);
 	appliers_tick(w);
 	denied_users_tick(w);
+	note_takers_tick(w);
 	reissuers_tick(w);
 	table_users_tick(w);
 	login_clients_tick(w);
@@ -413,7 +418,7 @@ static bool is_finished(const struct world *w)
 		return w->now_us > w->plan.length_us + liveness_heal_limit_us(w) + SIM_SERVING_US +
 		                       SIM_QUIET_US;
 	return w->now_us >= w->settled_us + quiet_us && !callers_are_waiting(w) &&
-	       !sim_subscribers_are_waiting(w);
+	       !sim_subscribers_are_waiting(w) && !note_takers_are_waiting(w);
 }
 
 bool world_run(struct world *w)
@@ -479,6 +484,9 @@ struct world *world_new(const struct sim_options *options, const struct plan *pl
 	w->key_holders = key_holders_new(w);
 	w->appliers = appliers_new(w);
 	w->denied_users = denied_users_new(w);
+	w->homes = sim_homes_new(w);
+	w->notes = notes_new();
+	w->note_takers = note_takers_new(w);
 	w->reissuers = reissuers_new(w);
 	w->table_users = table_users_new(w);
 	w->login_clients = login_clients_new(w);
@@ -499,12 +507,15 @@ void world_free(struct world *w)
 	key_holders_free(w->key_holders);
 	appliers_free(w->appliers);
 	denied_users_free(w->denied_users);
+	note_takers_free(w->note_takers);
 	reissuers_free(w->reissuers);
 	grant_users_free(w->grant_users);
 	free(w->table_users);
 	login_clients_free(w->login_clients);
 	sim_http_free(w->http);
 	sim_upstreams_free(w->upstreams);
+	sim_homes_free(w->homes);
+	free(w->notes);
 	tools_free(w->tools);
 	clients_free(w->clients);
 	sim_objects_free(w->objects);

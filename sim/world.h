@@ -17,9 +17,9 @@
 #include "lib/base/queue.h"
 #include "replication/replica/core.h"
 #include "replication/table/request.h"
+#include "sim/bounds.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/disk.h"
-#include "sim/limits.h"
 #include "sim/plan.h"
 
 struct world;
@@ -242,6 +242,10 @@ struct sim_options {
 	X(SUBSCRIPTION, "changes of resource subscriptions")      \
 	X(TOKENS_ISSUED, "tokens issued")                         \
 	X(TABLE_WRITE, "increments and redemptions in a table")   \
+	X(NOTES_SEEN, "notes compared with those written")        \
+	X(NOTES_ABSENT, "told that files are absent")             \
+	X(NOTES_LOST, "told that files were restored or lost")    \
+	X(HANDOVER, "handovers of homes")                         \
 	X(TASK, "tasks")
 enum sim_call_counter {
 #define SIM_CALL_ENUM(name, text) SIM_CALL_##name,
@@ -316,6 +320,9 @@ struct world {
 	struct appliers *appliers;           /* owned */
 	struct key_holders *key_holders;     /* owned */
 	struct denied_users *denied_users;   /* owned */
+	struct sim_homes *homes;             /* owned */
+	struct notes *notes;                 /* owned */
+	struct note_takers *note_takers;     /* owned */
 	struct reissuers *reissuers;         /* owned */
 	struct table_users *table_users;     /* owned */
 	struct login_clients *login_clients; /* owned */

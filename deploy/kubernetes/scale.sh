@@ -3,7 +3,8 @@
 #
 # The pods change the membership themselves (deploy/helm/erlmcp/files/member.sh), so spec.replicas is
 # the only setting. This script refuses to shrink a cluster that has lost a remaining member, and
-# reports success only when every pod is a connected voter and no other voter exists.
+# first moves users' files off the pods that will stop. It reports success only when every pod is a
+# connected voter and no other voter exists.
 set -eu
 
 namespace=${ERLMCP_NAMESPACE:-erlmcp-prod}
@@ -21,6 +22,7 @@ environment:
   ERLMCP_NAMESPACE     namespace (erlmcp-prod)
   ERLMCP_STATEFUL_SET  StatefulSet (erlmcp)
   ERLMCP_SCALE_WAIT    seconds to wait (900)
+  ERLMCP_SKIP_HANDOVER if not empty, leave users' files on the volumes of the pods that stop
 
 exit code: 0 success, 1 rejected or timed out, 64 usage error
 END
@@ -75,6 +77,18 @@ check_remaining_members() { # members
 		fail "not scaling down: the remaining pods must be connected voters. Voters: $(describe "$found")"
 }
 
+# The exit code 2 stands for a pod that is down. Its files stay on its volume.
+hand_over() { # members
+	[ -z "${ERLMCP_SKIP_HANDOVER-}" ] || return 0
+	name=$(in_namespace exec "$set_name-0" -- printenv ERLMCP_NODE_NAME) ||
+		fail "not scaling down: cannot run a command in $set_name-0"
+	# shellcheck disable=SC2046 # one argument for each node
+	in_namespace exec "$set_name-0" -- erlmcp-admin home hand-over \
+		$(seq "$1" $((replicas - 1)) | sed "s/.*/erlmcp@$set_name-&.${name#*.}/") || [ $? = 2 ] ||
+		fail "not scaling down: users' files were not handed over. To leave them on the pods' volumes," \
+			"set ERLMCP_SKIP_HANDOVER=1"
+}
+
 await_membership() { # members
 	deadline=$(($(date +%s) + wait_s))
 	until found=$(voters) && [ "$found" = "$(healthy "$1")" ]; do
@@ -105,7 +119,10 @@ if [ "$wanted" != "$replicas" ]; then
 	release=$(field '.metadata.annotations.meta\.helm\.sh/release-name')
 	[ -z "$release" ] || fail "Helm manages $set_name and would revert the change. Set \`replicas: $wanted\` in" \
 		"your values file, run \`helm upgrade $release CHART -n $namespace -f values.yaml --timeout 30m\`, and then \`scale.sh --wait\`"
-	[ "$wanted" -gt "$replicas" ] || check_remaining_members "$wanted"
+	if [ "$wanted" -lt "$replicas" ]; then
+		check_remaining_members "$wanted"
+		hand_over "$wanted"
+	fi
 	in_namespace scale statefulset "$set_name" "--replicas=$wanted"
 	echo "Set replicas to $wanted in your manifests too: applying them scales to the number that they contain."
 fi

@@ -109,7 +109,8 @@ print_redirection() {
 print_removals() {
 	# A new node agrees only once it has joined.
 	asked=$(hosts_of "${new_nodes:-$nodes}" | cut -d ' ' -f 1)
-	echo "Remove the members, whether or not they still run. This waits until the cluster can spare each:"
+	echo "Remove the members, and do not stop them first. This waits until the cluster can spare each,"
+	echo "and until one that runs has handed over its users' files:"
 	for node in $removed_nodes; do
 		leave=$(admin_command "$asked" "cluster leave --when-safe $node")
 		if uses_systemd; then
@@ -120,7 +121,7 @@ print_removals() {
 		fi
 	done
 	if uses_systemd; then
-		echo "On a removed host that still runs, run: sudo systemctl disable --now erlmcp erlmcp-backup.timer haproxy"
+		echo "Once that has succeeded, run on each removed host: sudo systemctl disable --now erlmcp erlmcp-backup.timer haproxy"
 	fi
 	is_loopback "$first" || echo "Erase its disk, which has the cluster's secrets, before you use it again."
 }
@@ -155,6 +156,45 @@ start_command() {
 	fi
 }
 
+# A restore finds later removals of users in the newest backup, and withholds their files. Print a
+# space and its name, unless it is the one to restore.
+print_newest_backup() ( # cluster ID
+	set +f
+	newest=$(printf '%s\n' "${backup%/*}"/????????T??????Z-"$1".backup | tail -n 1)
+	[ "$newest" = "$backup" ] || [ ! -f "$newest" ] || printf ' %s' "$(quote "${newest##*/}")"
+)
+
+# print_restore_with_packs HOST PACKS OPTIONS
+print_restore_with_packs() {
+	if ! uses_systemd; then
+		echo "  $(admin_command "$1" "restore $(quote "$backup")$3")"
+		return
+	fi
+	staging=/var/backups/erlmcp-restore
+	name=$(quote "${backup##*/}")
+	escaped=$(printf '%s\n' "$name" | sed 's/["$`\\]/\\&/g')
+	echo "  tar -C $(quote "${backup%/*}/") -cf - -- $name$(print_newest_backup "${2%.packs}") $2 |" \
+		"ssh $1 'sudo install -d -m 700 $staging && sudo tar -C $staging -xf -' &&"
+	echo "    ssh $1 \"sudo erlmcp-admin restore $staging/$escaped$3 && sudo rm -r $staging\""
+}
+
+print_restore_commands() {
+	packs=$("$bin/erlmcp-admin" backup verify "$backup" | sed -n 's/^cluster  *//p').packs
+	if [ ! -d "${backup%/*}/$packs" ]; then
+		echo "No users' files will be restored, because $packs is not beside the backup."
+		echo "Restore on one host:"
+		echo "  $(admin_command "$first" "restore -") <$(quote "$backup")"
+		return
+	fi
+	echo "Users' files come from $packs beside the backup. First copy the contents of"
+	echo "every host's directory of that name into it. Then restore on one host, and give the others"
+	echo "the files that they had:"
+	print_restore_with_packs "$first" "$packs" ''
+	for host in $(hosts_of "$nodes"); do
+		[ "$host" = "$first" ] || print_restore_with_packs "$host" "$packs" ' --packs-only'
+	done
+}
+
 # HAProxy's files come last, because installing them starts it.
 print_restore() {
 	echo "These steps are for hosts without data. On any other, first stop HAProxy and the node, and"
@@ -164,8 +204,8 @@ print_restore() {
 		echo "that your servers use:"
 		for host in $(hosts_of "$nodes"); do print_copy "$host" "$host"; done
 	fi
-	echo "Restore on one host, and start all nodes. The others rejoin by themselves:"
-	echo "  $(admin_command "$first" "restore -") <$(quote "$backup")"
+	print_restore_commands
+	echo "Start all nodes. The others rejoin by themselves:"
 	for host in $(hosts_of "$nodes"); do echo "  $(start_command "$host")"; done
 	echo "Make the API keys work again. Add --except ID,USER,... for those that you revoked after the backup:"
 	echo "  $(admin_command "$first" "key reinstate")"

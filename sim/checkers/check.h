@@ -119,6 +119,15 @@
 	  "is reported although it was kept")                                                      \
 	X(CALL_ISOLATED, "call-isolated",                                                          \
 	  "an upstream process or session serves two sessions or users that must not share it")    \
+	X(HOME_TOLD, "home-told",                                                                  \
+	  "a result lacks a note that was saved in a home, and does not say so")                   \
+	X(HOME_KEPT, "home-kept",                                                                  \
+	  "notes are deleted, or stay out of reach, although no disk with their only copy was "    \
+	  "lost")                                                                                  \
+	X(HOME_PRIVATE, "home-private",                                                            \
+	  "a user sees another's notes, or those of a removed user stay on a member")              \
+	X(HOME_COPIED, "home-copied",                                                              \
+	  "after all faults, no other member gets a current copy of a home")                       \
 	X(SINGLE_PROCESS, "single-process",                                                        \
 	  "a cluster-wide upstream starts while it runs on another node whose clock is sound")     \
 	X(UPSTREAM_SESSION, "upstream-session",                                                    \

@@ -9,11 +9,13 @@
 #include "auth/vault/keyring.h"
 #include "gateway/core/sealing.h"
 #include "gateway/frontend/frontend.h"
+#include "gateway/frontend/members.h"
 #include "gateway/frontend/probes.h"
 #include "gateway/gateway.h"
 #include "gateway/transport/pipeline.h"
 #include "mcp/catalog.h"
 #include "sim/environment/budget.h"
+#include "sim/environment/homes.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/system.h"
 #include "sim/environment/upstreams.h"
@@ -30,10 +32,32 @@ struct endpoint {
 	struct frontend *frontend;
 };
 
+static void list_members(const struct node *node, struct buf *reply)
+{
+	struct member_names list = {.cluster_id = core_identity(node->core)->cluster_id};
+	struct cluster_status status;
+	struct raft_view raft;
+
+	core_status(node->core, &status, &raft);
+	for (size_t i = 0; i < status.n_members; i++) {
+		const struct member_status *member = &status.members[i];
+
+		if (member->self)
+			list.self = list.n;
+		if (member->self || member->member)
+			memcpy(list.names[list.n++], member->name, sizeof member->name);
+	}
+	buf_bytes(reply, &list, sizeof list);
+}
+
 static void on_node_request(void *arg, struct node_request *request)
 {
 	struct node *node = arg;
 
+	if (request->type == TO_NODE_MEMBERS && node->world->plan.homes) {
+		list_members(node, request->reply);
+		return;
+	}
 	if (request->type == TO_NODE_DRAIN_STATUS) {
 		const struct drain_status status = *(const struct drain_status *)request->payload;
 
@@ -124,6 +148,7 @@ void endpoint_open(struct node *node)
 	    .api_keys = authenticates,
 	    .token = authenticates ? SIM_SHARED_TOKEN : "",
 	    .data_dir = node->world->plan.revisions ? "" : NULL,
+	    .copy_period_ms = SIM_COPY_PERIOD_MS,
 	    .allowed_hosts = "",
 	    .sealing_keys = has_key ? sealing_keys : NULL,
 	    .secret = "of all nodes"});

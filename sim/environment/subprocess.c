@@ -12,10 +12,12 @@
 #include "lib/os/timer_queue.h"
 #include "sim/checkers/check.h"
 #include "sim/environment/delivery.h"
+#include "sim/environment/homes.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/process.h"
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/mcp_server.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum {
 	PIPE_LATENCY_US = 30,
@@ -33,6 +35,7 @@ struct subprocess {
 	struct queue link;
 	struct node *node;
 	struct sim_server *server;
+	struct home_entry home; /* to open before it reads its input; the ID may be "" */
 	struct server_output output;
 	struct subprocess_ops ops;
 	struct subprocess_watchdog *watchdog; /* NULL once the process has exited */
@@ -79,8 +82,11 @@ static void read_stdin(void *arg, const char *line)
 {
 	struct subprocess *child = arg;
 
-	if (!child->server->stopped)
-		(void)sim_server_receive(child->server, line, &child->output);
+	if (child->server->stopped)
+		return;
+	if (child->home.id[0] != '\0' && child->server->home == NULL)
+		child->server->home = sim_homes_open(child->node, &child->home);
+	(void)sim_server_receive(child->server, line, &child->output);
 }
 
 static void exit_child(void *arg, const char *text)
@@ -108,18 +114,37 @@ static void check_for_running_copy(const struct subprocess *child)
 	}
 }
 
+/* Of the node's helpers, only the sweep has an effect, and none needs a process. */
+static enum status run_helper(struct node *node, const struct subprocess_config *config,
+                              struct bytes_view input, char errmsg[SUBPROCESS_ERRMSG_MAX])
+{
+	if (strcmp(config->argv[0], SANDBOX_LAUNCHER) == 0 && config->argv[1] == NULL)
+		sim_homes_sweep(node, input);
+	(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX, "%s is not simulated", config->argv[0]);
+	return ST_UNSUPPORTED;
+}
+
 enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_config *config,
                              const struct subprocess_ops *ops, struct bytes_view input,
                              struct subprocess **ret, char errmsg[SUBPROCESS_ERRMSG_MAX])
 {
-	struct subprocess *child = calloc(1, sizeof *child);
 	struct world *w = loop->node->world;
+	struct home_entry home = {0};
+	struct subprocess *child;
 
+	if (w->plan.homes)
+		sim_homes_read_policy(config->env, &home);
+	if (w->plan.homes && home.id[0] == '\0')
+		return run_helper(loop->node, config, input, errmsg);
+	child = calloc(1, sizeof *child);
 	assert(child != NULL && input.len == 0);
 	errmsg[0] = '\0';
 	current_world = w;
 	child->node = loop->node;
-	child->server = sim_server_new(loop->node, (unsigned)strtoul(config->argv[1], NULL, 10));
+	child->home = home;
+	/* The launcher's name precedes the server's. */
+	child->server = sim_server_new(
+	    loop->node, (unsigned)strtoul(config->argv[w->plan.homes ? 2 : 1], NULL, 10));
 	child->output.write = write_stdout;
 	child->ops = *ops;
 	child->watchdog = config->watchdog;

@@ -5,9 +5,11 @@
 
 #include "lib/os/file_watch.h"
 #include "lib/os/regular_file.h"
+#include "sim/environment/homes.h"
 #include "sim/environment/loop.h"
 #include "sim/workloads/mcp_server.h"
 #include "sim/workloads/policy_engine.h"
+#include "upstream/sandbox/sandbox.h"
 #include "upstream/upstream.h"
 
 /* The run whose configuration file regular_file_read() returns, which has no other context. */
@@ -25,6 +27,8 @@ static void write_entry(const struct world *w, unsigned i, struct buf *b)
 	           w->upstreams->list[i].removals > 0 ? "true" : "false");
 	if (w->plan.policy)
 		buf_printf(b, "\"policy\":{\"url\":\"%s%u\",\"results\":true},", SIM_POLICY_URL, i);
+	if (w->plan.homes)
+		buf_printf(b, "\"sandbox\":true,");
 	if (upstream->http)
 		buf_printf(b, "\"url\":\"http://localhost/%u\",\"headers\":{\"Revision\":\"%u\"}}",
 		           i, revision);
@@ -152,7 +156,7 @@ static void on_log(void *arg, enum upstream_log_level level, const char *text)
 struct upstream_set *sim_upstreams_open(struct node *node)
 {
 	static const char path[] = "/servers.json";
-	static const struct upstream_set_options options = {.log_lines_max = 100};
+	struct upstream_set_options options = {.log_lines_max = 100};
 	const struct upstream_set_ops ops = {.arg = node, .log = on_log};
 	char reason[UPSTREAM_REASON_MAX];
 	struct upstream_set *set = NULL;
@@ -160,6 +164,9 @@ struct upstream_set *sim_upstreams_open(struct node *node)
 
 	if (node->world->plan.n_upstreams == 0)
 		return NULL;
+	if (node->world->plan.homes)
+		options.sandbox = (struct upstream_sandbox_options){
+		    .abi = SANDBOX_ABI_SCOPES, .node = node->name, .homes = SIM_HOME_DIRECTORY};
 	st = upstream_set_open(path, &options, &ops, &set, reason);
 	if (st != ST_OK)
 		world_fail(node->world, CHECK_START, "%s: %s", node->name, reason);

@@ -329,7 +329,7 @@ struct callers *callers_new(struct world *w)
 
 	assert(all != NULL);
 	all->random = world_derive_prng(w->plan.seed, 34);
-	if (w->plan.mcp && !w->plan.denials)
+	if (w->plan.mcp && !w->plan.denials && !w->plan.homes)
 		all->n = (unsigned)prng_range(&all->random, 2, CALLERS_MAX);
 	for (unsigned i = 0; i < all->n; i++) {
 		struct mcp_caller *c = &all->list[i];

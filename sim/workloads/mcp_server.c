@@ -5,10 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "sim/checkers/notes.h"
+#include "sim/environment/delivery.h"
+#include "sim/environment/homes.h"
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/tool.h"
 
-enum { MESSAGE_MAX = 8192 };
+enum { MESSAGE_MAX = 8192, NOTE_CALL_MAX_US = 80000 };
 
 /* A tools/call request in progress. */
 struct server_call {
@@ -150,6 +153,57 @@ static void handle_input_response(struct sim_server *server, const json_t *messa
 	}
 }
 
+/* --- Notes in a home ------------------------------------------------------------------------- */
+
+static json_t *define_note_tools(void)
+{
+	return json_pack("{s:[{s:s, s:{s:s}}, {s:s, s:{s:s}, s:{s:b}}]}", "tools", "name",
+	                 NOTES_WRITE_TOOL, "inputSchema", "type", "object", "name", NOTES_READ_TOOL,
+	                 "inputSchema", "type", "object", "annotations", "readOnlyHint", true);
+}
+
+/* text is the JSON of the request's ID and of the note to write. */
+static void finish_note_call(void *arg, const char *text)
+{
+	struct sim_server *server = arg;
+	json_auto_t *call = json_loads(text, 0, NULL);
+	const unsigned note = (unsigned)json_integer_value(json_array_get(call, 1));
+	struct note_set written = {0};
+	json_t *listed;
+
+	if (server->stopped)
+		return;
+	note_set_add(&written, note);
+	if (note != 0)
+		sim_home_write(server->home, &written);
+	listed = json_array();
+	for (unsigned i = 1; i < NOTES_MAX; i++) {
+		if (note_set_has(&server->home->notes, i))
+			(void)json_array_append_new(listed, json_integer(i));
+	}
+	world_trace(server->world, server->home->disk->node, "server",
+	            "%" PRIu64 " writes note %u in %s", server->id, note, server->home->entry.id);
+	notes_on_use(server->world, server->home, note);
+	send_message(server->home_output,
+	             json_pack("{s:O, s:{s:[], s:{s:o}}}", "id", json_array_get(call, 0), "result",
+	                       "content", "structuredContent", "notes", listed));
+}
+
+static void start_note_call(struct sim_server *server, json_t *id, const json_t *params,
+                            struct server_output *output)
+{
+	struct world *w = server->world;
+	json_auto_t *call = json_pack("[O, I]", id, (json_int_t)tools_call_number(params));
+	struct delivery_route route = {.world = w};
+	char text[MESSAGE_MAX];
+
+	server->home_output = output;
+	delivery_send(
+	    &route, w->now_us + prng_range(&w->homes->random, 0, NOTE_CALL_MAX_US),
+	    finish_note_call, server,
+	    (struct bytes_view){(const uint8_t *)text, json_dumpb(call, text, sizeof text, 0)});
+}
+
 /* --- Resources ------------------------------------------------------------------------------- */
 
 static json_t *read_resource(const struct sim_server *server, const char *uri,
@@ -198,6 +252,8 @@ static json_t *result_of(const struct plan *plan, const char *method)
 		                 "1");
 	if (strcmp(method, "tools/list") != 0)
 		return json_object();
+	if (plan->homes)
+		return define_note_tools();
 	tools = json_array();
 	for (const struct tool *tool = tools_all; tool->name != NULL; tool++) {
 		if (tool->upstream && tools_is_offered(plan, tool))
@@ -218,7 +274,10 @@ static void handle_request(struct sim_server *server, json_t *id, const char *me
 		           ", which is in progress",
 		           server->id, method, other->number);
 	if (strcmp(method, "tools/call") == 0) {
-		start_call(server, id, params, output);
+		if (server->home != NULL)
+			start_note_call(server, id, params, output);
+		else
+			start_call(server, id, params, output);
 		return;
 	}
 	result = strncmp(method, "resources/", strlen("resources/")) == 0

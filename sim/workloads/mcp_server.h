@@ -33,7 +33,9 @@ struct sim_server {
 	uint64_t last_input_id; /* JSON-RPC ID of its latest elicitation */
 	unsigned responses;     /* number of tool results and errors that it has returned */
 	uint64_t owner;         /* ledger_entry.owner of its calls, or 0 */
-	int64_t replaced_us;    /* when a client first saw that it had been replaced, or 0 */
+	struct sim_home *home;  /* once it has opened one, or NULL */
+	struct server_output *home_output; /* for the calls that use it */
+	int64_t replaced_us; /* when a client first saw that it had been replaced, or 0 */
 
 	/* For the repetition of a note about lost state, which only HTTP sessions are allowed. */
 	const struct node *sender;  /* of its latest HTTP request, or NULL */

@@ -8,6 +8,7 @@
 #include "sim/environment/growth.h"
 #include "sim/environment/member.h"
 #include "sim/environment/process.h"
+#include "sim/workloads/retirement.h"
 
 enum {
 	JOBS_MAX = 8,                 /* maximum number of queued commands */
@@ -37,6 +38,7 @@ struct sim_operator {
 	uint64_t plan;        /* ID of the membership plan active at the last tick, or 0 */
 	uint64_t config_hash; /* hash of the Raft configuration at the last tick */
 	int64_t progress_us;  /* when the plan last made progress */
+	struct retirement retirement;
 };
 
 /* Callback context of a submitted operator command. */
@@ -105,6 +107,20 @@ static bool removes_or_demotes(const struct operator_job *job)
 	return job->command.type == MEMBERSHIP_CMD_PLAN &&
 	       (job->command.kind == PLAN_LEAVE || job->command.kind == PLAN_DEMOTE ||
 	        job->command.kind == PLAN_REPLACE);
+}
+
+/* Return the member whose homes a command would take out of the cluster, or NULL. */
+static struct node *find_retiree(struct world *w, const struct operator_job *job)
+{
+	const struct membership_command *command = &job->command;
+
+	for (unsigned i = 0; w->plan.homes && i < w->n; i++) {
+		if ((command->kind == PLAN_LEAVE && i == job->subject) ||
+		    (command->kind == PLAN_REPLACE &&
+		     strcmp(command->other, w->nodes[i].name) == 0))
+			return &w->nodes[i];
+	}
+	return NULL;
 }
 
 static void reset_data_dir(struct node *node)
@@ -197,8 +213,11 @@ static void submit_job(struct world *w, struct operator_job *job)
 {
 	struct node *sole_voter = find_growing_sole_voter(w);
 	struct node *node = sole_voter != NULL ? sole_voter : choose_serving_node(w);
+	struct node *retiree = find_retiree(w, job);
 	struct submit_context *ctx;
 
+	if (retiree != NULL && !retirement_prepare(&w->operator_state->retirement, retiree))
+		return;
 	if (adds_member(job) && w->nodes[job->subject].removed &&
 	    w->nodes[job->subject].state == PROCESS_DOWN &&
 	    !w->nodes[job->subject].discard_data_dir)
@@ -256,8 +275,24 @@ static void add_second_voter(struct world *w)
 		(void)add_job(w, MEMBERSHIP_CMD_PLAN, PLAN_JOIN, 1);
 }
 
+static void advance_retirement(struct world *w)
+{
+	struct sim_operator *o = w->operator_state;
+	const struct raft_view *view = member_latest_view(w);
+	bool is_wanted = view == NULL || view->plan.id != 0;
+
+	if (o->retirement.member == NULL)
+		return;
+	for (unsigned i = 0; i < JOBS_MAX; i++) {
+		if (o->jobs[i].used && find_retiree(w, &o->jobs[i]) == o->retirement.member)
+			is_wanted = true;
+	}
+	retirement_tick(&o->retirement, choose_serving_node(w), is_wanted);
+}
+
 void operator_tick(struct world *w)
 {
+	advance_retirement(w);
 	cancel_stuck_change(w);
 	add_second_voter(w);
 	for (unsigned i = 0; i < JOBS_MAX; i++) {
@@ -282,7 +317,7 @@ bool operator_busy(const struct world *w)
 		if (job->used && (job->in_flight || w->healed))
 			return true;
 	}
-	return view != NULL && view->plan.id != 0;
+	return w->operator_state->retirement.member != NULL || (view != NULL && view->plan.id != 0);
 }
 
 struct sim_operator *operator_new(struct world *w)

@@ -28,6 +28,8 @@ admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/
   'admin/timeline/clock.c', 'admin/timeline/downtime.c', 'admin/timeline/incident.c',
   'admin/timeline/order.c', 'admin/timeline/print.c',
   'admin/timeline/timeline.c', 'admin/upstreams.c', 'admin/logs.c')
+admin_src += files('admin/pack_backup.c', 'admin/pack_choice.c', 'admin/pack_lists.c',
+  'admin/pack_restore.c')
 admin_src += files('admin/bug_report/allowlist.c', 'admin/bug_report/bug_report.c',
   'admin/bug_report/tar.c')
 admin_deps = [base_dep, os_dep, net_dep, control_dep, term_dep, erlang_net_dep, store_dep,

@@ -4,6 +4,7 @@
 #include "gateway/gateway.h"
 #include "lib/base/json_text.h"
 #include "node/changes.h"
+#include "node/departures.h"
 #include "node/diagnostics.h"
 #include "node/node_internal.h"
 #include "node/status/explain.h"
@@ -92,6 +93,8 @@ void node_init_api(struct node *n)
 	    .update_upstream = on_update_upstream,
 	    .upstream_logs = on_upstream_logs,
 	    .diagnostics = diagnostics_read_part,
+	    .change_membership = departures_on_command,
+	    .describe_handover = departures_describe_handover,
 	    .record_change = node_record_api_change,
 	};
 

@@ -22,6 +22,7 @@
 #include "lib/os/lockfile.h"
 #include "lib/os/path_io.h"
 #include "node/changes.h"
+#include "node/departures.h"
 #include "node/diagnostics.h"
 #include "node/feature/revisions/feature.h"
 #include "node/http_endpoint.h"
@@ -386,6 +387,7 @@ static void on_loop_iteration(void *arg)
 	rollout_watch_tick(n, start_us);
 	settings_watch_tick(n, start_us);
 	record_keepers_tick(n, start_us);
+	departures_tick(n, start_us);
 	(void)core_run(n->core);
 	/* Send before writing locally, so that the peers' disk writes overlap with ours. */
 	net_flush(n->net);
@@ -439,6 +441,7 @@ static bool open_node(struct node *n)
 
 static void node_free(struct node *n)
 {
+	departures_free(n);
 	recorder_close(n->recorder);
 	identity_file_close(&n->identity);
 	free(n->decision);

@@ -14,7 +14,7 @@ node_src = files(
   'watch/path_watch.c', 'watch/rollout_watch.c', 'watch/settings_watch.c', 'watch/tls_watch.c',
   'watch/upstream_watch.c',
 )
-node_src += files('backup_check.c')
+node_src += files('backup_check.c', 'departures.c')
 node_src += files('confinement_check.c', 'diagnostics.c', 'exposure_check.c', 'revision_check.c',
   'next_start.c', 'start_check.c')
 node_deps = [base_dep, os_dep, net_dep, http_io_dep, control_dep, eval_dep,

@@ -10,6 +10,7 @@
 #include "erlang/net/net.h"
 #include "gateway/catalog/upstream_config.h"
 #include "gateway/frontend/frontend.h"
+#include "gateway/placement/copy_service.h"
 #include "lib/control/server.h"
 #include "lib/os/sd_notify.h"
 #include "node/api/host.h"
@@ -111,6 +112,7 @@ struct node {
 	struct tls_watch tls;
 	char files_status[ALARM_TEXT_MAX];             /* from TO_NODE_FILES_STATUS */
 	struct upstream_config_report upstream_config; /* latest copy from the HTTP thread */
+	struct copy_counts copy_counts;                /* likewise */
 	json_t *catalog_status;                        /* likewise; owned; may be NULL */
 	struct review *review;                         /* lent by the HTTP thread; or NULL */
 	struct {
@@ -142,6 +144,7 @@ struct node {
 	bool stopping;          /* shutdown has been requested */
 	bool stop_now;          /* the shutdown does not wait for anything */
 	struct node_drain drain;
+	struct departure *departures; /* a list; see departures.h */
 
 	bool lost_disk;                    /* has a lost-disk marker and awaits admission */
 	bool reset;                        /* restart as a new, empty incarnation when stopped */

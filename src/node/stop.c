@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "lib/os/path_io.h"
+#include "node/departures.h"
 #include "node/node_internal.h"
 
 enum {
@@ -66,6 +67,7 @@ static void close_all(struct node *n)
 	n->notifier = NULL;
 	if (n->storage != NULL)
 		storage_defer_writes(n->storage, false); /* no later iteration will submit writes */
+	departures_close(n);
 	frontend_close_queries(n->frontend);
 	if (n->core != NULL)
 		core_close(n->core, on_closed_noop, n);

@@ -1,7 +1,9 @@
 #include "upstream/homes.h"
 
+#include <stdio.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "upstream/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
@@ -13,7 +15,20 @@
 #include "upstream/process/homes.h"
 #include "upstream/process/pool.h"
 
-bool upstream_has_homes(const struct provider *provider)
+bool upstream_set_has_homes(const struct upstream_set *set)
+{
+	return confinement_is_used(set);
+}
+
+bool upstream_has_home(const struct provider *provider)
+{
+	const struct upstream *up = (const struct upstream *)provider;
+
+	return provider_is_upstream(provider) && up->config->sandbox != NULL &&
+	       up->config->scope != UPSTREAM_SCOPE_NODE;
+}
+
+bool upstream_has_user_homes(const struct provider *provider)
 {
 	const struct upstream *up = (const struct upstream *)provider;
 
@@ -21,49 +36,56 @@ bool upstream_has_homes(const struct provider *provider)
 	       !upstream_config_is_shared(up->config);
 }
 
+const struct provider *upstream_set_next_user_homes(const struct upstream_set *set,
+                                                    const struct provider *previous)
+{
+	bool is_past = previous == NULL;
+
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
+		if (is_past && upstream_has_user_homes(&up->provider))
+			return &up->provider;
+		is_past = is_past || &up->provider == previous;
+	}
+	return NULL;
+}
+
 const char *upstream_set_node_name(const struct upstream_set *set)
 {
 	return set->options.sandbox.node;
 }
 
-bool upstream_find_home_rank(const struct provider *provider, const char *principal, int64_t *ret)
+void upstream_home_name(const struct provider *provider, const char *principal,
+                        struct home_name *ret)
 {
 	const struct upstream *up = (const struct upstream *)provider;
 
-	return homes_find_rank(confinement_homes(up->set), up, principal, ret) == 0;
+	disk_quota_owner(up, principal, ret->owner);
+	(void)snprintf(ret->server, sizeof ret->server, "%s", up->config->name);
 }
 
-bool upstream_read_home_claim(const struct provider *provider, const char *principal,
-                              struct home_claim *ret)
+void upstream_home_user(const struct provider *provider, const char *principal,
+                        char ret[HOME_USER_SIZE])
 {
 	const struct upstream *up = (const struct upstream *)provider;
+	const char *user = json_opt_str(up->set->user_names, principal);
 
-	return homes_read_claim(confinement_homes(up->set), up, principal, ret) == 0;
+	(void)snprintf(ret, HOME_USER_SIZE, "%s", user != NULL ? user : homes_name_of(principal));
 }
 
-void upstream_write_home_claim(const struct provider *provider, const char *principal,
-                               const struct home_claim *claim)
+void upstream_set_home_status(struct provider *provider, const struct affinity_key *key,
+                              const struct home_status *status)
 {
-	const struct upstream *up = (const struct upstream *)provider;
+	struct upstream *up = (struct upstream *)provider;
 
-	(void)!homes_write_claim(confinement_homes(up->set), up, principal, claim);
+	state_loss_record_home(up, upstream_find_instance(up, key), status);
 }
 
-void upstream_set_home_presence(struct provider *provider, const struct affinity_key *key,
-                                enum home_presence presence)
+bool upstream_has_told_history(struct provider *provider, const struct affinity_key *key,
+                               const struct home_status *status)
 {
-	struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
+	struct upstream *up = (struct upstream *)provider;
 
-	if (inst == NULL || inst->role != INSTANCE_ASSIGNED)
-		return;
-	if (presence == HOME_ELSEWHERE)
-		state_loss_record_absent_files(inst);
-	else if (presence == HOME_HERE)
-		state_loss_record_present_files(inst);
-	else if (presence == HOME_UNKNOWN)
-		state_loss_record_unknown_files(inst);
-	else
-		state_loss_record_no_files(inst);
+	return state_loss_has_told_history(up, upstream_find_instance(up, key), status);
 }
 
 void upstream_home_owner(const char *principal, char ret[HOME_OWNER_SIZE])
@@ -87,4 +109,9 @@ void upstream_set_remove_homes(struct upstream_set *set, const char *owner, int6
 	process_pool_condemn(set->processes, has_owner, owner, "an operator has removed its user");
 	if (set->options.sandbox.abi != 0)
 		confinement_sweep_soon(set->confinement);
+}
+
+int64_t upstream_set_find_removal(const struct upstream_set *set, const char *owner)
+{
+	return homes_find_owner_removal(confinement_homes(set), owner);
 }

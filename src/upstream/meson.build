@@ -1,7 +1,7 @@
 # Upstream MCP servers: configuration, instances and transports.
 upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c', 'provider.c', 'reload.c',
   'stats.c', 'upstream.c',
-  'withdrawal.c', 'auth/credentials.c', 'auth/secrets.c', 'catalog/catalog.c',
+  'packs.c', 'withdrawal.c', 'auth/credentials.c', 'auth/secrets.c', 'catalog/catalog.c',
   'catalog/client_limits.c', 'catalog/instructions.c', 'catalog/list_notes.c', 'catalog/stamps.c',
   'catalog/conflicts.c', 'catalog/entries.c', 'catalog/links.c', 'catalog/overrides.c',
   'config/config.c', 'config/entry.c', 'config/file.c', 'config/forward_headers.c', 'config/http.c',
@@ -16,7 +16,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'diagnostics/streak.c', 'diagnostics/verdict.c', 'outcomes.c',
   'diagnostics/output.c', 'diagnostics/output_log.c', 'instance/assignment.c', 'instance/calls.c', 'instance/companion.c',
   'instance/credential.c', 'instance/instance.c', 'instance/isolation.c', 'instance/lists.c',
-  'instance/handover.c', 'instance/throttle.c',
+  'instance/handover.c', 'instance/home_use.c', 'home_processes.c', 'instance/throttle.c',
   'instance/memory.c', 'instance/remote_session.c', 'instance/schedule.c', 'instance/state_loss.c',
   'instance/state.c', 'instance/subscriptions.c', 'process/confinement.c', 'process/pool.c',
   'process/eviction.c', 'process/hung_paths.c', 'process/path_warnings.c', 'process/quotas.c',
@@ -28,7 +28,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'process/cgroup_tree.c', 'process/container.c',
   'config/needs.c', 'repair.c', 'config/registries.c', 'diagnostics/advice.c',
   'config/grants.c', 'process/disk_quota.c', 'transport/http.c', 'transport/stdio.c',
-  'homes.c', 'process/homes.c', 'transport/signed_headers.c', 'signed_identity.c')
+  'home_disk.c', 'homes.c', 'process/homes.c', 'transport/signed_headers.c', 'signed_identity.c')
 upstream_deps = [base_dep, identity_dep, oauth_client_dep, os_dep, http_io_dep, metrics_dep, mcp_dep, mcp_client_dep, provider_dep,
   sandbox_dep, upstream_oauth_dep, vault_dep, crypto_dep]
 upstream_lib = static_library('erlmcp_upstream', upstream_src, dependencies: upstream_deps,

@@ -85,6 +85,7 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER) {
 		if (state_lost && up->config->sandbox != NULL)
 			state_loss_record_move(up);
+		up->home_notes = (struct home_notes){0};
 		up->placed_here = true;
 		up->placed_at_ms = upstream_set_now_ms(up->set);
 	}

@@ -27,6 +27,7 @@
 #include "upstream/instance/state.h"
 #include "upstream/instance/subscriptions.h"
 #include "upstream/package/package.h"
+#include "upstream/packs.h"
 #include "upstream/process/confinement.h"
 #include "upstream/process/pool.h"
 #include "upstream/provider.h"
@@ -161,6 +162,7 @@ void upstream_set_close(struct upstream_set *set)
 	}
 	upstream_trials_close(set);
 	package_set_close(set);
+	pack_store_close(set->packs);
 	confinement_close(set->confinement);
 	process_pool_close(set->processes);
 	http_pool_close(set->http);
@@ -181,6 +183,7 @@ void upstream_set_free(struct upstream_set *set)
 	catalog_conflicts_free(set->conflicts);
 	process_pool_free(set->processes);
 	package_set_free(set->packages);
+	pack_store_free(set->packs);
 	confinement_free(set->confinement);
 	output_log_free(set->output);
 	subprocess_watchdog_close(set->guard);

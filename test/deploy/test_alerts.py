@@ -470,6 +470,7 @@ CASES = {
     "ErlmcpSigningKeysUnavailable": (alarm("oauth_keys", A, B), "5m", "6m", {}),
     "ErlmcpWeakCookie": (alarm("weak_cookie", A, B), "5m", "6m", {}),
     "ErlmcpAccessRuleIneffective": (alarm("rule_ineffective", A, B), "5m", "6m", {}),
+    "ErlmcpHomesFull": (alarm("homes_full", A, B), "5m", "6m", {}),
     "ErlmcpNameConflict": (alarm("name_conflict", A, B), "5m", "6m", {}),
 }
 

@@ -342,14 +342,18 @@ def follow_backups(site):
 
     site.read_page(BACKUPS, "Scheduled backups", "sudo systemctl enable", "sudo systemctl start")
     site.read_page(BACKUPS, "Writing a backup to a file", "sudo erlmcp-admin backup")
-    site.on(1, "erlmcp-admin backup verify $(sudo find /var/backups/erlmcp -type f | head -n 1)")
+    site.on(
+        1,
+        "erlmcp-admin backup verify $(sudo find /var/backups/erlmcp -name '*.backup' | head -n 1)",
+    )
     cluster_id = site.check_one_cluster()
 
-    site.shell("ssh node1 sudo cat /var/backups/monday.backup >monday.backup")
     (empty,) = guides.blocks("operations/recovery.md", "sh", "Emptying a data directory")
     restore = guides.Transcript(VARIABLE)
     script = restore.excerpt(BACKUPS, "Restoring a backup", "ssh node1 sudo", "ssh node1 sudo")
-    script = script.replace("20261231T070124Z-bc61f4fea181df9d.backup", "monday.backup")
+    script = script.replace(
+        "backups/20261231T070124Z-bc61f4fea181df9d.backup", "/var/backups/monday.backup"
+    )
     for number in site.hosts.machines:
         site.on(number, f"sudo systemctl stop haproxy erlmcp\n{empty}")
         if number == 1:

@@ -438,6 +438,40 @@ def test_invalid_values():
 
 
 @pytest.mark.needs("third-party program")
+def test_handover_before_scaling_down(tmp_path):
+    """a hook moves users' files off exactly the pods that stop, and only a failed handover ends the upgrade"""
+    live = shutil.copytree(CHART, tmp_path / "chart")
+    template = live / "templates" / "hand-over.yaml"
+    lookup = 'lookup "apps/v1" "StatefulSet" .Release.Namespace $members'
+    template.write_text(template.read_text().replace(lookup, 'dict "spec" (dict "replicas" 5)'))
+
+    def hooks(**values):
+        done = helm_template({**EVERYTHING, **values}, directory=live)
+        assert done.returncode == 0, done.stderr
+        objects = filter(None, yaml.safe_load_all(done.stdout))
+        return [one for one in objects if one["metadata"]["name"] == "gw-erlmcp-hand-over"]
+
+    assert not hooks(replicas=5)
+    assert not hooks(replicas=3, skipHandover=True)
+    (job,) = hooks(replicas=3)
+    assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade"
+    assert job["spec"]["template"]["metadata"]["labels"]["app"] == "gw-erlmcp-apply"
+    stub = tmp_path / "erlmcp-admin"
+    stub.write_text('#!/bin/sh\necho "$*"\nexit "$CODE"\n')
+    stub.chmod(0o755)
+    nodes = [f"erlmcp@gw-erlmcp-{n}.gw-erlmcp-members.staging.svc.k8s.example" for n in (3, 4)]
+    for code, expected in (0, 0), (1, 1), (2, 0):
+        done = subprocess.run(
+            container_of(job)["command"][2:],
+            env={**environment(job), "PATH": str(tmp_path), "CODE": str(code)},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert done.returncode == expected, done
+        assert done.stdout.splitlines()[0].split() == ["home", "hand-over", *nodes]
+
+
 def test_replicas_only():
     """scaling changes nothing but spec.replicas and the Job, so it restarts no pod and has one owner"""
     three, five = (

@@ -62,16 +62,21 @@ def status(voters, down=()):
     )
 
 
-def scale(argument, replicas, before, after=None, release=""):
-    """Run scale.sh. The members report `before` until the StatefulSet is scaled, and then `after`."""
+def scale(argument, replicas, before, after=None, release="", handover=0, **variables):
+    """Run scale.sh. The members report `before` until the StatefulSet is scaled, and then `after`.
+
+    `home hand-over` prints its command line, and exits with the code `handover`.
+    """
     with stubs(
         kubectl=f"""case $* in
 *spec.replicas*) echo {replicas} ;;
 *release-name*) echo {release} ;;
+*printenv*) echo erlmcp@erlmcp-0.x ;;
+*hand-over*) echo "$*"; exit {handover} ;;
 *exec*) if grep -q ' scale ' calls; then echo '{after}'; else echo '{before}'; fi ;;
 esac"""
     ) as directory:
-        code, text, calls = run(directory, SCALE, argument, ERLMCP_SCALE_WAIT="0")
+        code, text, calls = run(directory, SCALE, argument, ERLMCP_SCALE_WAIT="0", **variables)
     return code, text, [call.split()[-1] for call in calls if " scale " in call]
 
 
@@ -82,6 +87,22 @@ def test_scale():
         assert code == 0 and f"{new} members" in text and changes == [f"--replicas={new}"], text
     code, text, _ = scale("5", 3, status(3), status(4))
     assert code == 1 and "do not match the 5 pods" in text, text
+
+
+def test_handover():
+    """the pods that will stop first hand over their users' files, unless they are down or that is waived"""
+    command = "home hand-over erlmcp@erlmcp-3.x erlmcp@erlmcp-4.x\n"
+    for handover in 0, 2:
+        code, text, changes = scale("3", 5, status(5), status(3), handover=handover)
+        assert (code, changes) == (0, ["--replicas=3"]), text
+        assert command in text
+    code, text, changes = scale("3", 5, status(5), status(3), handover=1)
+    assert (code, changes) == (1, []), text
+    assert "ERLMCP_SKIP_HANDOVER=1" in text
+    code, text, _ = scale("3", 5, status(5), status(3), handover=1, ERLMCP_SKIP_HANDOVER="1")
+    assert code == 0, text
+    _, text, _ = scale("5", 3, status(3), status(5))
+    assert "hand-over" not in text
 
 
 def test_leftover_voters():
@@ -124,7 +145,7 @@ def test_stop():
     """only additional pods leave the cluster: after draining, and again if the change is rejected"""
     for number, expected in (
         (2, ["may-stop --wait 30", "drain --no-wait"]),
-        (3, ["drain --no-wait", "drain", "cluster leave", "cluster leave"]),
+        (3, ["drain --no-wait", "drain", *["cluster leave --temporary"] * 2]),
     ):
         with stubs(
             erlmcp_admin='[ "$1" != cluster ] || [ "$(grep -c leave calls)" = 2 ]'
@@ -133,6 +154,13 @@ def test_stop():
         assert [
             call.split(" ", 1)[1] for call in calls if call.startswith("erlmcp-admin")
         ] == expected, calls
+
+
+def test_stop_of_an_earlier_release():
+    """a pod that gets this script during an upgrade still leaves"""
+    with stubs(erlmcp_admin='[ "${3-}" != --temporary ] || exit 64') as directory:
+        _, _, calls = member(directory, "stop", 3)
+    assert calls[-1] == "erlmcp-admin cluster leave", calls
 
 
 def test_rejoin():
@@ -172,7 +200,7 @@ def test_deleted_pods():
         _, text, calls = member(directory, "run", 0)
     assert text == "join=\n", text
     assert [call for call in calls if "leave" in call] == [
-        "erlmcp-admin cluster leave erlmcp@erlmcp-4.x"
+        "erlmcp-admin cluster leave --temporary erlmcp@erlmcp-4.x"
     ], calls
 
 

@@ -202,7 +202,7 @@ class Team(InitDeployment):
     def restore(self):
         self.hosts.ssh(3, "systemctl start erlmcp-backup")
         self.shell(
-            "ssh node3 \"sudo sh -c 'cat \\$(ls /var/backups/erlmcp/* | tail -n 1)'\" >backup"
+            "ssh node3 \"sudo sh -c 'cat \\$(ls /var/backups/erlmcp/*.backup | tail -n 1)'\" >backup"
         )
         self.hosts.wipe(2, 3, 4)
         self.install_packages(2, 3, 4)

@@ -330,6 +330,7 @@ def test_elsewhere(site, source):
     source.follow("Backups")
     target = Deployment(site, "test-restored", source.key, 5)
     file = (source.directory / "erlmcp.backup").rename(target.directory / "erlmcp.backup")
+    (source.directory / "files.tar").rename(target.directory / "files.tar")
     restored = target.restore()
     check_state(target, source)
     target.admin("key", "create", "--user", "later")

@@ -98,7 +98,8 @@ class StoredCluster(SignInCluster):
             {**home, "node": node.name, "notes": notes.read_text("utf-8")}
             for node in self.nodes
             for home in json.loads(self.admin("home", "list", user, "--json", node=node))
-            if (notes := pathlib.Path(home["path"], "notes")).exists()
+            if home.get("node", node.name) == node.name
+            and (notes := pathlib.Path(home["path"], "notes")).exists()
         ]
 
     def report(self, command):

@@ -196,6 +196,28 @@ def test_steps_of_a_restore(tmp_path):
     assert [" haproxy |" in step for step in steps] == [False] * 8 + [True] * 3
 
 
+def test_steps_of_a_restore_with_packs(tmp_path):
+    """each host gets the packs beside the backup, and deletes them after its restore"""
+    (tmp_path / "old backups").mkdir()
+    backup = tmp_path / "old backups/my.backup"
+    stored = pathlib.Path(__file__).resolve().parents[1] / "stored/0.10.0/erlmcp.backup"
+    backup.write_bytes(stored.read_bytes())
+    three_nodes(tmp_path)
+    without = init(tmp_path, "team", "--restore", backup).stdout
+    (packs,) = re.findall(r"No users' files will be restored, because (\w+\.packs) ", without)
+    (backup.parent / packs).mkdir()
+    output = init(tmp_path, "team", "--restore", backup).stdout
+    staging = "/var/backups/erlmcp-restore"
+    for number, option in (1, ""), (2, " --packs-only"), (3, " --packs-only"):
+        assert (
+            f"tar -C '{backup.parent}/' -cf - -- my.backup {packs} | ssh 192.0.2.{number} "
+            in output
+        )
+        restore = f"sudo erlmcp-admin restore {staging}/my.backup{option} && sudo rm -r {staging}"
+        assert f'ssh 192.0.2.{number} "{restore}"' in output
+    assert output.index("--packs-only") < output.index("systemctl enable")
+
+
 def test_warnings_about_hosts(tmp_path):
     """a moved host and an incomplete directory are reported, without advice about the quorum size"""
     deploy(tmp_path, "localhost", "127.0.0.2", "127.0.0.3")

@@ -1,5 +1,6 @@
 """A server's files stay with their user. See "Home directories" in doc/guides/sandbox.md."""
 
+import contextlib
 import hashlib
 import json
 import os
@@ -12,6 +13,7 @@ import time
 import pytest
 
 import team
+from diagnostics import alarms
 from gateway import Gateway, rewrite
 from host import KERNEL_ABI, previous_release
 from identity_provider import Provider
@@ -20,6 +22,9 @@ from sandbox_cluster import prepare_hostile_server
 
 ABSENT = "are absent until it can return"
 UNKNOWN = "may have earlier files"
+RESTORED = r"restored from a copy made at \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC"
+LOST = r"before \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC are lost"
+SET_ASIDE = "were set aside"
 LOAD = "result = open('notes').read() if os.path.exists('notes') else 'none'"
 CACHE = "os.makedirs('.cache/tool', exist_ok=True); open('.cache/tool/index', 'w')"
 DAY_S = 86400
@@ -30,11 +35,12 @@ REFUSED_PROGRAM = 107
 needs_landlock = pytest.mark.skipif(KERNEL_ABI < 2, reason="this kernel has no Landlock ABI 2")
 
 
-def cluster(n_nodes):
+def cluster(n_nodes, **more_states):
     """Return an unstarted cluster. The server a has an instance per session, and u one per user."""
     lab = Gateway(n_nodes)
     _, entry = prepare_hostile_server(lab)
-    rewrite(lab, a=entry(state="session"), u=entry(state="user"))
+    more = {name: entry(state=state) for name, state in more_states.items()}
+    rewrite(lab, a=entry(state="session"), u=entry(state="user"), **more)
     return lab
 
 
@@ -65,7 +71,39 @@ def notes(node):
 
 
 def homes(node, *arguments):
-    return json.loads(node.admin("home", "list", *arguments, "--json").text)
+    """Return the homes on a node's own disk."""
+    listed = json.loads(node.admin("home", "list", *arguments, "--json").text)
+    return [home for home in listed if "path" in home and home.get("node", node.name) == node.name]
+
+
+def packs_with(node, text):
+    paths = pathlib.Path(node.data).glob("homes/.packs/*.pack")
+    found = []
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError):
+            found += [path] if text.encode() in path.read_bytes() else []
+    return found
+
+
+def wait_for_copy(lab, holder, text):
+    wait_until(
+        lambda: any(packs_with(node, text) for node in lab.others(holder)),
+        WAIT_TIMEOUT_S,
+        f"another node has {text}",
+    )
+
+
+def count_rows(node):
+    limits = {limit["name"]: limit["in_use"] for limit in node.wait_status()["limits"]}
+    return limits.get("table_homes_rows", 0)
+
+
+def wait_for_rows(lab, n_rows):
+    wait_until(
+        lambda: all(count_rows(node) >= n_rows for node in lab.nodes),
+        WAIT_TIMEOUT_S,
+        f"{n_rows} homes are recorded",
+    )
 
 
 def plant(node, name, text, age_days):
@@ -213,28 +251,18 @@ def test_node_with_the_files_is_drained(three, server):
 
 
 def test_disk_fails_for_a_moment(three):
-    """a search is repeated if a node could not read its home, even if no other knows of that one"""
-
-    def claims():
-        return {
-            path for node in three.nodes for path in pathlib.Path(node.data).glob("homes/.claims/*")
-        }
-
+    """a home that cannot be read is not taken for lost"""
     first, second, _ = three.nodes
-    of_others = claims()
     erin = team.User(first, "erin").initialize()
     save(erin, "of erin")
+    wait_for_copy(three, first, "of erin")
     (home,) = homes(first, "erin")
-    wait_until(lambda: len(claims() - of_others) == 3, WAIT_TIMEOUT_S, "all nodes know")
     rank = pathlib.Path(home["path"]).with_name("rank")
     saved = rank.rename(rank.with_name("saved"))
     rank.touch()  # reading it as a link fails
-    for claim in claims() - of_others:
-        claim.unlink()
-    session = visit(erin, second)
-    assert run(session, LOAD).startswith("ok none")
+    assert run(visit(erin, second), LOAD) == "ok of erin"
     saved.replace(rank)
-    wait_for_notes(session, "of erin")
+    assert run(visit(erin, second), LOAD) == "ok of erin"
 
 
 def test_node_with_the_files_is_down(three):
@@ -243,6 +271,8 @@ def test_node_with_the_files_is_down(three):
     dave, alex = (team.User(first, name).initialize() for name in ("dave", "alex"))
     save(dave, "of dave")
     save(alex, "of the first alex")
+    for text in "of dave", "of the first alex":
+        wait_for_copy(three, first, text)
     for node in three.nodes:
         node.kill9()
     start(second, third)
@@ -265,6 +295,128 @@ def test_node_with_the_files_is_down(three):
     wait_until(lambda: "of the first alex" not in notes(first), WAIT_TIMEOUT_S, "the deletion")
     assert run(visit(alex, first), LOAD) == "ok of the next alex"
     assert "second choice" in notes(second)
+
+
+def test_disk_is_lost_and_turns_up():
+    """users get their copy or hear of the loss, and the original wins unless they have written since"""
+    with cluster(3) as lab:
+        first, second, third = lab.serve("a", "u").nodes
+        ann, bob, cyd, dee = (team.User(first, name) for name in ("ann", "bob", "cyd", "dee"))
+        for user, server in (ann, "a"), (bob, "u"), (cyd, "a"), (dee, "a"):
+            save(user.initialize(), f"notes of {user.name}", server)
+        for user in ann, bob, cyd, dee:
+            wait_for_copy(lab, first, f"notes of {user.name}")
+        for node in lab.nodes:
+            node.kill9()
+        for path in packs_with(second, "notes of dee") + packs_with(third, "notes of dee"):
+            path.unlink()
+        root = pathlib.Path(first.data, "homes")
+        kept = root.rename(pathlib.Path(lab.directory, "kept"))
+        start(*lab.nodes)
+        lab.wait_ready()
+
+        ann, bob, dee = (visit(user, third) for user in (ann, bob, dee))
+        wait_for_notes(ann, "notes of ann")
+        for session in ann, visit(ann, first):
+            text = run(session, LOAD)
+            assert text.startswith("ok notes of ann")
+            assert re.search(RESTORED, text), "the first response may have been lost"
+        wait_for_notes(bob, "notes of bob", "u")
+        assert re.search(RESTORED, run(bob, LOAD, "u"))
+        save(bob, "later", "u")
+        for _ in range(2):
+            text = run(dee, LOAD)
+            assert text.startswith("ok none")
+            assert re.search(LOST, text)
+
+        first.stop(drain=False)
+        shutil.rmtree(root)
+        kept.rename(root)
+        start(first)
+        wait_until(lambda: "turned up" in run(ann, LOAD), WAIT_TIMEOUT_S, "the original returns")
+        assert run(ann, "result = os.getcwd()").startswith(f"ok {root.resolve()}/")
+        wait_until(lambda: SET_ASIDE in run(bob, LOAD, "u"), WAIT_TIMEOUT_S, "both are kept")
+        assert run(bob, LOAD, "u").startswith("ok later")
+        assert "notes of bob" in notes(first)
+        wait_for_notes(dee, "notes of dee")
+        wait_until(
+            lambda: run(visit(cyd, second), LOAD) == "ok notes of cyd", WAIT_TIMEOUT_S, "no note"
+        )
+
+
+def test_home_of_a_cluster_server():
+    """the server starts elsewhere at once with a note, returns, and gets the copy after a loss"""
+    with cluster(3, c="cluster") as lab:
+        lab.serve("a", "u", "c")
+        alice = team.User(lab.nodes[0], "alice").initialize()
+        save(alice, "of the team", "c")
+        (holder,) = [node for node in lab.nodes if notes(node)]
+        other, _ = lab.others(holder)
+        wait_for_copy(lab, holder, "of the team")
+        holder.stop(drain=False)
+        lab.wait_serving(*lab.others(holder))
+        alice = visit(alice, other)
+        for _ in range(2):
+            text = run(alice, LOAD, "c")
+            assert text.startswith("ok none")
+            assert ABSENT in text
+        start(holder)
+        wait_for_notes(alice, "of the team", "c")
+        assert run(alice, LOAD, "c") == "ok of the team"
+
+        holder.stop(drain=False)
+        shutil.rmtree(os.path.join(holder.data, "homes"))
+        start(holder)
+        wait_for_notes(alice, "of the team", "c")
+        assert re.search(RESTORED, run(alice, LOAD, "c"))
+
+
+def test_homes_on_shared_storage():
+    """any node serves a home that all of them have, without a note"""
+    with cluster(3) as lab:
+        lab.settings["ERLMCP_UPSTREAM_HOME_DIR"] = os.path.join(lab.directory, "shared")
+        first, second, third = lab.serve("a", "u").nodes
+        alice = team.User(first, "alice").initialize()
+        save(alice, "of alice")
+        wait_for_rows(lab, 1)
+        first.stop()
+        session = visit(alice, second)
+        assert run(session, LOAD) == "ok of alice"
+        save(session, "later")
+        start(first)
+        for node in first, third:
+            assert run(visit(alice, node), LOAD) == "ok later"
+
+
+def test_upgrade_imports_homes():
+    """the homes of 0.11.0 are recorded without being used, and what it set aside stays so"""
+    with cluster(3) as lab:
+        first, second, third = lab.nodes
+        current = first.release
+        for node in lab.nodes:
+            node.release = previous_release()
+        lab.serve("a", "u")
+        alice, bob = team.User(first, "alice").initialize(), team.User(third, "bob").initialize()
+        save(alice, "of alice")
+        save(bob, "of bob", "u")
+        first.stop()
+        save(visit(alice, second), "meanwhile")
+        for node in lab.nodes:
+            if node.running():
+                node.stop(drain=False)
+            # Without its claims, only the table can know of a home on a node that is away.
+            shutil.rmtree(os.path.join(node.data, "homes/.claims"), ignore_errors=True)
+            node.release = current
+            start(node)
+        wait_for_rows(lab, 2)
+        lab.wait_ready()
+        assert run(visit(alice, second), LOAD) == "ok of alice"
+        assert notes(second) == ["meanwhile"]
+        third.stop()
+        bob = visit(bob, first)
+        assert ABSENT in run(bob, LOAD, "u")
+        start(third)
+        wait_for_notes(bob, "of bob", "u")
 
 
 def test_homes_without_ranks():
@@ -309,15 +461,20 @@ def test_homes_without_ranks():
         assert "less" in notes(second)
         assert any(node.log.grep("user:alice has files on several nodes") for node in lab.nodes)
 
-        # No node has been told where the files of ben are, and no user has any in the server u.
+        # The home of ben was recorded without being used. No node has looked at that of zoe yet.
+        wait_for_rows(lab, 4)
+        zoe = team.User(first, "zoe")
         third.stop()
-        session = visit(ben, first)
-        text = run(session, LOAD)
-        assert text.startswith("ok none")
-        assert UNKNOWN in text
-        assert run(session, LOAD, "u") == "ok none"
+        plant(third, "zoe", "of zoe", 1)
+        sessions = {"of ben": (visit(ben, first), ABSENT), "of zoe": (visit(zoe, first), UNKNOWN)}
+        for session, note in sessions.values():
+            text = run(session, LOAD)
+            assert text.startswith("ok none")
+            assert note in text
+            assert run(session, LOAD, "u") == "ok none"
         start(third)
-        wait_for_notes(session, "of ben")
+        for text, (session, _) in sessions.items():
+            wait_for_notes(session, text)
 
 
 def test_files_outlast_a_holiday_and_a_move():
@@ -444,3 +601,30 @@ def test_removal_of_a_token_holder():
         save(holder("current", "3"), "of another renamed")
         node.admin("user", "remove", "current")
         wait_until(lambda: notes(node) == ["of the renamed"], WAIT_TIMEOUT_S, "the deletion")
+
+
+@pytest.mark.timing
+def test_table_is_full():
+    """50,000 homes are imported, and beyond the limit an alarm is raised while users keep their files"""
+    rows_max = 55000
+    with cluster(1) as lab:
+        (node,) = lab.serve("a", "u").nodes
+        node.stop(drain=False)
+        for number in range(rows_max + 1):
+            entry = pathlib.Path(node.data, "homes", f"1{number:023x}")
+            entry.mkdir()
+            facts = {
+                "owner": f"01{number // 10:030x}",
+                "server": f"server-{number % 10}",
+                "user": f"user-{number // 10}@example.com",
+                "removal": "0",
+                "rank": "1",
+            }
+            for name, value in facts.items():
+                (entry / name).symlink_to(value)
+        lab.serve("a", "u")
+        wait_until(lambda: "homes_full" in alarms(node), 10 * WAIT_TIMEOUT_S, "the alarm")
+        wait_for_rows(lab, rows_max)
+        alice = team.User(node, "alice").initialize()
+        save(alice, "of alice")
+        assert run(visit(alice, node), LOAD) == "ok of alice"

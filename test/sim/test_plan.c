@@ -13,6 +13,7 @@ static void assert_plans_equal(const struct plan *x, const struct plan *y)
 	assert_true(x->seed == y->seed && x->nodes == y->nodes && x->standbys == y->standbys &&
 	            x->framed == y->framed && x->old_release_node == y->old_release_node &&
 	            x->length_us == y->length_us && x->n == y->n);
+	assert_int_equal(x->homes, y->homes);
 	assert_int_equal(x->default_timeouts, y->default_timeouts);
 	assert_true(x->retention == y->retention && x->budget == y->budget);
 	assert_true(x->policy == y->policy && x->grants == y->grants && x->logins == y->logins);
@@ -89,6 +90,17 @@ TEST(seeds_of_mutants_have_no_policy_grants_or_logins)
 		assert_int_equal(p.grants, 0);
 		assert_int_equal(p.logins, 0);
 	}
+}
+
+TEST(only_higher_seeds_have_homes)
+{
+	uint64_t seed = 0;
+	struct plan p;
+
+	do
+		plan_generate(++seed, 0, 0, &p);
+	while (!p.homes && seed < 1000);
+	assert_in_range(seed, 601, 700);
 }
 
 TEST(higher_seeds_have_every_combination_of_policy_grants_and_logins)

@@ -74,6 +74,7 @@ awaitRestore: false
 allowLockout: false
 forceApply: false
 forceRollout: false
+skipHandover: false
 
 antiAffinity: required
 nodeSelector: {}

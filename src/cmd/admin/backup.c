@@ -11,8 +11,10 @@
 #include <unistd.h>
 
 #include "cmd/admin/offline.h"
+#include "cmd/admin/pack_backup.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
+#include "lib/base/alloc.h"
 #include "lib/base/arena.h"
 #include "lib/os/atomic_file.h"
 #include "node/cli/cli.h"
@@ -93,6 +95,29 @@ bool backup_load(const struct cli *c, const char *path, struct store *s, struct 
 	              st == ST_UNSUPPORTED ? "use the release that wrote it"
 	                                   : "use another backup");
 	return false;
+}
+
+bool backup_try_load(const char *path, struct store *s, struct archive_header *ret)
+{
+	const int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	struct parse_error fault = {ST_OK, 0, ""};
+	AUTO_BUF bytes = buf_with_limit(SIZE_MAX);
+	bool is_read;
+
+	if (fd < 0)
+		return false;
+	is_read = read_to_end(fd, &bytes) && bytes.len > 0;
+	(void)close(fd);
+	return is_read && archive_restore(bytes.base, bytes.len, s, ret, &fault) == ST_OK;
+}
+
+char *backup_directory(const char *path)
+{
+	char *copy = xstrdup(path);
+	char *directory = xstrdup(dirname(copy));
+
+	free(copy);
+	return directory;
 }
 
 void backup_show(const struct archive_header *header, const struct store *s)
@@ -263,12 +288,29 @@ static int request_backup(struct cli *c, const char *path)
 	return CLI_FAILED;
 }
 
+static int save_packs(struct cli *c)
+{
+	int code = cli_load_config(c, CLI_LOAD_OFFLINE);
+
+	if (code == CLI_OK)
+		code = pack_backup_save(c, c->args[1]);
+	config_close(&c->config);
+	return code;
+}
+
 int backup_command(struct cli *c)
 {
 	char path[PATH_MAX + 256];
 	char cwd[PATH_MAX];
 	int code;
 
+	if (c->n_args == 2 && strcmp(c->args[0], "packs") == 0)
+		return save_packs(c);
+	if (cli_flag_is_set(c, "--all-members")) {
+		(void)fprintf(stderr, "%s: only `backup packs FILE` takes --all-members\n",
+		              c->program);
+		return CLI_USAGE;
+	}
 	if (c->n_args == 2 && strcmp(c->args[0], "verify") == 0)
 		return verify_backup(c, c->args[1]);
 	if ((c->n_args == 2 && strcmp(c->args[0], "salvage") == 0) ||
@@ -280,9 +322,10 @@ int backup_command(struct cli *c)
 		return code;
 	}
 	if (c->n_args != 1) {
-		(void)fprintf(stderr,
-		              "usage: %s backup [verify | salvage] FILE | backup fetch FILE NODE\n",
-		              c->program);
+		(void)fprintf(
+		    stderr,
+		    "usage: %s backup [verify | salvage | packs] FILE | backup fetch FILE NODE\n",
+		    c->program);
 		return CLI_USAGE;
 	}
 	/* Make the path absolute: the node writes the file and has its own working directory. */

@@ -22,12 +22,13 @@
 #include "cmd/admin/timeline/timeline.h"
 #include "cmd/admin/upstreams.h"
 #include "lib/base/array.h"
-#include "lib/base/json.h"
+#include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/help.h"
 #include "node/cli/status.h"
 #include "node/cli/terminal.h"
 #include "node/feature/feature.h"
+#include "node/feature/homes/listing.h"
 #include "node/features.h"
 #include "upstream/sandbox/probe.h"
 #include "upstream/sandbox/sandbox.h"
@@ -58,9 +59,12 @@ static int print_status(struct cli *c, bool json)
 		(void)fflush(stdout);
 		code = cli_status_is_serving(&response.out) ? ADMIN_SERVING : ADMIN_NOT_SERVING;
 	} else {
+		json_auto_t *status = json_parse(buf_view(&response.out));
+
 		code = cli_status_print_cluster(&response.out, cli_use_color(stdout))
 		           ? ADMIN_SERVING
 		           : ADMIN_NOT_SERVING;
+		homes_print_status(c, status);
 	}
 	if (code == ADMIN_SERVING && cli_status_any_stalled(&response.out))
 		code = ADMIN_PEER_STALLED;
@@ -107,8 +111,16 @@ static const struct cli_flag change_flags[] = {
     {0},
 };
 
+static const struct cli_flag replace_flags[] = {
+    {"--accept-data-loss", NULL, "Skip the handover of users' files."},
+    {"--no-wait", NULL, "Return as soon as the change has started."},
+    {0},
+};
+
 static const struct cli_flag leave_flags[] = {
     {"--when-safe", NULL, "First wait up to five minutes until may-stop agrees."},
+    {"--accept-data-loss", NULL, "Skip the handover of users' files."},
+    {"--temporary", NULL, "Keep those files for the node's return."},
     {"--no-wait", NULL, "Return as soon as the change has started."},
     {0},
 };
@@ -170,7 +182,14 @@ static const struct cli_flag bootstrap_flags[] = {
     {0},
 };
 
+static const struct cli_flag backup_flags[] = {
+    {"--all-members", NULL, "With packs, fetch those of all members."},
+    {0},
+};
+
 static const struct cli_flag restore_flags[] = {
+    {"--packs", "DIRECTORY", "Take users' files from these backups, instead of FILE's directory."},
+    {"--packs-only", NULL, "Restore only the users' files that this node had."},
     {"--dry-run", NULL, "Only show what would be done."},
     {0},
 };
@@ -337,22 +356,24 @@ static const struct cli_command core_commands[] = {
      .run = members_command},
     {.name = "cluster leave",
      .group = CLI_GROUP_MEMBERS,
-     .args = "[NODE] [--when-safe] [--no-wait]",
+     .args = "[NODE] [OPTIONS]",
      .summary = "Remove a node and stop it",
-     .details = "NODE defaults to the local node. A change that would lose the quorum is rejected.",
+     .details =
+         "NODE defaults to the local node. If it runs, it first hands over its users' files. "
+         "A change that would lose the quorum is rejected.",
      .example = "erlmcp@node4",
      .max_args = 1,
      .flags = leave_flags,
      .run = members_command},
     {.name = "cluster replace",
      .group = CLI_GROUP_MEMBERS,
-     .args = "OLD NEW [--no-wait]",
+     .args = "OLD NEW [OPTIONS]",
      .summary = "Replace one node with another",
      .details = "Adds NEW, then removes OLD, as a single membership change.",
      .example = "erlmcp@node3 erlmcp@node4",
      .min_args = 2,
      .max_args = 2,
-     .flags = change_flags,
+     .flags = replace_flags,
      .run = members_command},
     {.name = "cluster promote",
      .group = CLI_GROUP_MEMBERS,
@@ -388,20 +409,21 @@ static const struct cli_command core_commands[] = {
      .run = members_bootstrap_command},
     {.name = "backup",
      .group = CLI_GROUP_RECOVER,
-     .args = "[verify | salvage] FILE | fetch FILE NODE",
+     .args = "[verify | salvage | packs] FILE | fetch FILE NODE",
      .summary = "Write or verify a backup",
      .details = "The running node writes a consistent backup to a new FILE, so its user must be "
                 "able to write there. With verify, checks "
                 "FILE and shows a summary, or where it is corrupt. With fetch, saves a backup of "
                 "another NODE on this host. With salvage, saves all of the local Raft log after a "
-                "permanent loss of quorum.",
+                "permanent loss of quorum. With packs, saves users' files beside FILE.",
      .example = "/var/lib/erlmcp/monday.backup",
      .min_args = 1,
      .max_args = 3,
+     .flags = backup_flags,
      .run = backup_command},
     {.name = "restore",
      .group = CLI_GROUP_RECOVER,
-     .args = "FILE [--dry-run]",
+     .args = "FILE [--packs DIRECTORY]... [--packs-only] [--dry-run]",
      .summary = "Create a new single-node cluster from a backup",
      .details =
          "The local node must be stopped and its data directory empty, and no seed may run "

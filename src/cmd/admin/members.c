@@ -18,7 +18,7 @@
 #include "node/cli/survey.h"
 
 enum {
-	COMMAND_TIMEOUT_MS = 15000, /* the node itself waits up to 10 s for the leader */
+	COMMAND_TIMEOUT_MS = 30000, /* the node asks about homes, and waits 10 s for the leader */
 	CHANGE_TIMEOUT_S = 120,     /* long enough for a new member to catch up */
 	SAFE_TIMEOUT_S = 300,       /* for --when-safe */
 	POLL_MS = 200,              /* interval between progress checks */
@@ -119,6 +119,62 @@ static int report_silence(struct cli *c, const json_t *status, const char *const
 	return CLI_DOWN;
 }
 
+/* Print the reason for a rejection to stderr, wrapped if that is a terminal and the reason is a
+ * single line. */
+static void print_rejection(const char *reply)
+{
+	static const char label[] = "refused:";
+	AUTO_BUF b = buf_with_limit(REASON_MAX);
+	const struct formatter p = {NULL, &b, false};
+	char *reason;
+
+	if (!isatty(STDERR_FILENO) || strchr(reply, '\n') != strrchr(reply, '\n')) {
+		(void)fprintf(stderr, "%s %s", label, reply);
+		return;
+	}
+	reason = xstrndup(reply, strcspn(reply, "\n"));
+	buf_printf(&b, "%s", label);
+	format_wrapped(&p, reason, (int)strlen(label), 1);
+	(void)fwrite(b.base, 1, b.len, stderr);
+	free(reason);
+}
+
+/* Follow a removal that goes on without the request, for as long as its handover takes. Returns
+ * CLI_OK once its membership change has started. *status is as in wait_for_change(). */
+static int wait_for_handover(struct cli *c, const char *const *args, size_t n, json_t **status)
+{
+	json_auto_t *printed = NULL;
+
+	for (;;) {
+		json_t *fetched = fetch_status(c);
+		const json_t *removal = json_find(json_object_get(fetched, "removals"), "node",
+		                                  subject_of(fetched, args, n));
+		const json_t *state = json_object_get(removal, "state");
+		json_t *text = json_object_get(removal, "text");
+		AUTO_BUF line = buf_with_limit(SIZE_MAX);
+
+		if (fetched == NULL)
+			return CLI_OK; /* wait_for_change() finds out why */
+		json_decref(*status);
+		*status = fetched;
+		buf_printf(&line, "%s\n", json_get_str(removal, "text"));
+		if (json_is_str(state, "refused")) {
+			print_rejection(buf_text(&line));
+			return CLI_FAILED;
+		}
+		/* The response to the request has shown the first of the waits. */
+		if (json_is_str(state, "started") ||
+		    (printed != NULL && !json_equal(text, printed)))
+			(void)fputs(text == NULL ? "" : buf_text(&line), stdout);
+		(void)fflush(stdout);
+		if (!json_is_str(state, "waiting"))
+			return CLI_OK;
+		json_decref(printed);
+		printed = json_incref(text);
+		sleep_ms(POLL_MS);
+	}
+}
+
 /* Wait for the membership change to complete, printing a line for each step. *status is the local
  * node's latest, which this replaces. */
 static int wait_for_change(struct cli *c, const char *const *args, size_t n, json_t **status)
@@ -164,25 +220,6 @@ static bool completes_immediately(const char *function)
 {
 	return strcmp(function, "transfer_leader") == 0 || strcmp(function, "cancel") == 0 ||
 	       strcmp(function, "bootstrap") == 0 || strcmp(function, "readmit") == 0;
-}
-
-/* Print the reason for a rejection to stderr, wrapped if that is a terminal. */
-static void print_rejection(const char *reply)
-{
-	static const char label[] = "refused:";
-	AUTO_BUF b = buf_with_limit(REASON_MAX);
-	const struct formatter p = {NULL, &b, false};
-	char *reason;
-
-	if (!isatty(STDERR_FILENO)) {
-		(void)fprintf(stderr, "%s %s", label, reply);
-		return;
-	}
-	reason = xstrndup(reply, strcspn(reply, "\n"));
-	buf_printf(&b, "%s", label);
-	format_wrapped(&p, reason, (int)strlen(label), 1);
-	(void)fwrite(b.base, 1, b.len, stderr);
-	free(reason);
 }
 
 static int submit_command(struct cli *c, const char *const *args, size_t n)
@@ -249,14 +286,32 @@ static int change_and_wait(struct cli *c, const char *const *args, size_t n)
 		(void)printf("%s has joined by itself\ndone\n", args[1]);
 		return CLI_OK;
 	}
+	if (code == CLI_OK && removes_subject(args[0]) && !cli_flag_is_set(c, "--temporary"))
+		code = wait_for_handover(c, args, n, &status);
 	return code == CLI_OK ? wait_for_change(c, args, n, &status) : code;
 }
 
-static int run_order(struct cli *c, const char *const *args, size_t n)
+/* Return the last argument of the node's function that a flag stands for, or NULL. */
+static const char *find_option(const struct cli *c)
+{
+	if (cli_flag_is_set(c, "--standby"))
+		return "standby";
+	if (cli_flag_is_set(c, "--temporary"))
+		return "temporary";
+	return cli_flag_is_set(c, "--accept-data-loss") ? "accept_data_loss" : NULL;
+}
+
+/* If the command takes an option, args has room for that and the local node. */
+static int run_order(struct cli *c, const char **args, size_t n)
 {
 	const bool waits = !completes_immediately(args[0]) && !cli_flag_is_set(c, "--no-wait");
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
 
+	if (code == CLI_OK && find_option(c) != NULL) {
+		if (n == 1)
+			args[n++] = c->config.values.node_name;
+		args[n++] = find_option(c);
+	}
 	if (code == CLI_OK && cli_flag_is_set(c, "--when-safe"))
 		code = await_safe_removal(c, args, n);
 	if (code == CLI_OK)
@@ -273,9 +328,12 @@ int members_command(struct cli *c)
 
 	for (size_t i = 0; i < c->n_args; i++)
 		args[n++] = c->args[i];
-	if (cli_flag_is_set(c, "--standby"))
-		args[n++] = "standby";
-	return run_order(c, args, n);
+	if (!cli_flag_is_set(c, "--temporary") || !cli_flag_is_set(c, "--accept-data-loss"))
+		return run_order(c, args, n);
+	(void)fprintf(stderr,
+	              "%s: --temporary keeps the files, so it excludes --accept-data-loss\n",
+	              c->program);
+	return CLI_USAGE;
 }
 
 int members_bootstrap_command(struct cli *c)

@@ -11,6 +11,7 @@
 #include "auth/upstream_oauth/grant.h"
 #include "cmd/admin/backup.h"
 #include "cmd/admin/offline.h"
+#include "cmd/admin/pack_restore.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "gateway/revision/edits.h"
@@ -26,6 +27,7 @@
 #include "node/cli/survey.h"
 #include "replication/store/archive.h"
 #include "replication/store/store.h"
+#include "replication/table/list.h"
 
 enum { PROBE_TIMEOUT_MS = 5000, SUMMARY_BYTES_MAX = 1 << 20, CLUSTER_ID_SIZE = 17 };
 
@@ -47,6 +49,14 @@ static bool discard_sign_ins(const struct cli *c, struct store *s)
 	    "          for upstreams (%zu). Their users must sign in and connect again.\n\n",
 	    rows[0], rows[1], rows[2]);
 	return true;
+}
+
+/* No disk is then on record until its node starts, so packs can take the place of the lost ones. */
+static bool forget_disks(const struct cli *c, struct store *s)
+{
+	size_t n_rows;
+
+	return offline_discard_table(c, s, &home_members_table, store_index(s) + 1, &n_rows);
 }
 
 static int bootstrap_restored(const struct cli *c, const struct archive_header *header,
@@ -219,7 +229,7 @@ static bool check_restorable(struct cli *c, const struct store *s, size_t *ret_w
 }
 
 static int restore_locked(struct cli *c, const struct archive_header *header, struct store *s,
-                          bool dry_run)
+                          struct pack_restore *packs, bool dry_run)
 {
 	const int code = offline_finish_interrupted(c, !dry_run);
 	size_t n_warnings;
@@ -227,8 +237,8 @@ static int restore_locked(struct cli *c, const struct archive_header *header, st
 
 	if (code >= 0)
 		return code;
-	if (!check_restorable(c, s, &n_warnings) || !discard_sign_ins(c, s) ||
-	    !offline_suspend_keys(c, s, store_index(s) + 1, &n_keys))
+	if (!check_restorable(c, s, &n_warnings) || !forget_disks(c, s) ||
+	    !discard_sign_ins(c, s) || !offline_suspend_keys(c, s, store_index(s) + 1, &n_keys))
 		return CLI_FAILED;
 	offline_warn_about_revocations("after the backup");
 	if (revision_of_backup(s) > 0)
@@ -241,16 +251,32 @@ static int restore_locked(struct cli *c, const struct archive_header *header, st
 		(void)printf(
 		    "Some servers may not work until you act on the warnings above, on every\n"
 		    "member. You can do that after the restore.\n\n");
+	pack_restore_show(packs);
+	/* The packs come first, so that the command can be repeated if they fail. */
 	if (!dry_run)
-		return bootstrap_restored(c, header, s);
+		return pack_restore_run(packs) ? bootstrap_restored(c, header, s) : CLI_FAILED;
 	(void)printf("The backup can be restored into %s, for %s. Nothing was changed.\n",
 	             c->config.values.data_dir, c->config.values.node_name);
 	return CLI_OK;
 }
 
-/* The file is read first, because often only root can. */
+static int restore_packs_only(const struct cli *c, struct pack_restore *packs, bool dry_run)
+{
+	pack_restore_show(packs);
+	if (dry_run) {
+		(void)printf("Nothing was changed.\n");
+		return CLI_OK;
+	}
+	if (!pack_restore_run(packs))
+		return CLI_FAILED;
+	(void)printf("%s has its files when it next starts.\n", c->config.values.node_name);
+	return CLI_OK;
+}
+
+/* The files are read first, because often only root can. */
 static int restore_backup(struct cli *c, const char *path, bool dry_run)
 {
+	struct pack_restore *packs = NULL;
 	struct archive_header header;
 	struct store *s;
 	int code = CLI_FAILED;
@@ -258,15 +284,20 @@ static int restore_backup(struct cli *c, const char *path, bool dry_run)
 
 	if (store_new(&s) != ST_OK)
 		return offline_fail(c, "out of memory");
-	if (backup_load(c, path, s, &header) && offline_become_owner(c)) {
+	if (backup_load(c, path, s, &header))
+		packs = pack_restore_open(c, path, &header, s);
+	if (packs != NULL && offline_become_owner(c)) {
 		backup_show(&header, s);
 		(void)fflush(stdout);
 		fd = offline_lock(c, c->config.values.data_dir);
 	}
 	if (fd >= 0) {
-		code = restore_locked(c, &header, s, dry_run);
+		code = cli_flag_is_set(c, "--packs-only")
+		           ? restore_packs_only(c, packs, dry_run)
+		           : restore_locked(c, &header, s, packs, dry_run);
 		(void)close(fd);
 	}
+	pack_restore_close(packs);
 	store_free(s);
 	return code;
 }

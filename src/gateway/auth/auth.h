@@ -187,6 +187,9 @@ CHECKED enum status auth_find_key(struct gateway *gw, const char *id, const stru
 /* Return a new array with the encoded identities of a user's API keys, including expired ones. */
 json_t *auth_list_keys(struct gateway *gw, const char *user);
 
+/* Return a new object whose keys are all the principals that the cluster has a record of. */
+json_t *auth_list_principals(struct gateway *gw);
+
 /* Return whether key, whose public ID is id, has been valid since this node started. */
 bool auth_was_issued(const struct gateway *gw, struct http_text key, const char *id);
 

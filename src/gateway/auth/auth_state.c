@@ -557,6 +557,36 @@ json_t *auth_list_keys(struct gateway *gw, const char *user)
 	return list;
 }
 
+static void add_key_holder(json_t *set, struct bytes_view user)
+{
+	json_auto_t *principal = json_sprintf("user:%.*s", (int)user.len, (const char *)user.at);
+
+	add_principal(set, principal);
+}
+
+json_t *auth_list_principals(struct gateway *gw)
+{
+	struct auth_state *s = gw->auth;
+	json_t *set = json_pack("{s:b, s:b}", "token", true, MCP_PRINCIPAL_ANONYMOUS, true);
+
+	for (size_t i = 0; i < s->keys.n_rows; i++) {
+		const struct known_key *key = table_mirror_decoded(&s->keys, &s->keys.rows[i]);
+
+		if (key != NULL)
+			add_key_holder(set, text_view(user_identity_decode(key->identity).user));
+	}
+	for (size_t i = 0; i < s->provider_users.n_rows; i++)
+		add_principals(
+		    set, table_mirror_decoded(&s->provider_users, &s->provider_users.rows[i]));
+	for (size_t i = 0; i < s->last_uses.n_rows; i++) {
+		json_auto_t *use = json_parse(s->last_uses.rows[i].value);
+
+		add_key_holder(set, s->last_uses.rows[i].key);
+		add_principal(set, json_object_get(use, "jwt_principal"));
+	}
+	return set;
+}
+
 bool auth_was_issued(const struct gateway *gw, struct http_text key, const char *id)
 {
 	const json_t *record = json_object_get(gw->auth->issued, id);

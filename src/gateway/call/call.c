@@ -144,6 +144,7 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 		end_span(call);
 	placement_lookup_cancel(&call->lookup);
 	policy_query_cancel(&call->policy_query);
+	call->awaits_home = false;
 	gateway_call_clear_input(call);
 	if (next != CALL_BEGINNING && next != CALL_RUNNING) {
 		placement_leave(call->admission, call->admission_round);
@@ -170,10 +171,15 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 		gateway_call_retry_later(call);
 }
 
+bool gateway_call_is_at_provider(const struct gateway_call *call)
+{
+	return call->state == CALL_RUNNING && call->policy_query == NULL && !call->awaits_home;
+}
+
 void gateway_call_enter(struct gateway_call *call, enum call_state next)
 {
 	const bool running = call->state == CALL_RUNNING && !call->awaits_late_outcome;
-	const bool at_provider = running && call->policy_query == NULL;
+	const bool at_provider = running && gateway_call_is_at_provider(call);
 
 	if (running && next != CALL_COMPLETING && next != CALL_ROUTING)
 		gateway_call_record_interruption(call, next);

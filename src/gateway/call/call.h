@@ -55,7 +55,7 @@ enum call_state {
 	CALL_FORWARDED,  /* sent to the owner, which the journal does not name yet */
 	CALL_BEGINNING,  /* waiting to learn whether its BEGIN event won and it may dispatch */
 	CALL_CLAIMING,   /* waiting to learn whether its CLAIM event won */
-	CALL_RUNNING,    /* the provider, or else policy_query, holds a pointer to the call */
+	CALL_RUNNING,    /* see gateway_call_is_at_provider() */
 	CALL_COMPLETING, /* has a response, which is not confirmed yet */
 	CALL_FOLLOWING,  /* another execution is responsible; reading its journal */
 	CALL_DONE,       /* nothing is left to do */
@@ -186,6 +186,9 @@ struct gateway_call {
 	/* Set while a RUNNING call waits for a permit to start or to deliver its result; owned. */
 	struct policy_query *policy_query;
 
+	/* A RUNNING call has its response, and waits while placement_holds_results(). */
+	bool awaits_home;
+
 	/* The provider still holds a pointer to the call, whatever its state (late_outcome.h). */
 	bool awaits_late_outcome;
 
@@ -262,6 +265,10 @@ struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_sessi
  * CALL_RUNNING cancels the provider, unless awaits_late_outcome is set. Aborts the process if the
  * transition is not allowed. */
 void gateway_call_enter(struct gateway_call *call, enum call_state next);
+
+/* Return whether the call is in CALL_RUNNING and its provider holds it. It may instead be waiting
+ * for policy_query, or have awaits_home set. */
+bool gateway_call_is_at_provider(const struct gateway_call *call);
 /* Like gateway_call_enter(), for a call that its provider has finished or given back. */
 void gateway_call_set_state(struct gateway_call *call, enum call_state next);
 /* Forget the input requests that the provider is waiting for. */

@@ -46,13 +46,31 @@ static void check_response(struct gateway_call *call)
 	policy_hook_ask(call, buf_view(&call->response), on_result_decision);
 }
 
+static void on_response(struct gateway_call *call)
+{
+	placement_on_result(call->admission);
+	call->awaits_home = placement_holds_results(call->admission);
+	if (call->awaits_home)
+		gateway_call_clear_input(call);
+	else
+		check_response(call);
+}
+
+void gateway_call_check_home(struct gateway_call *call)
+{
+	if (!call->awaits_home || placement_holds_results(call->admission))
+		return;
+	call->awaits_home = false;
+	check_response(call);
+}
+
 static void on_result(struct call *c, struct bytes_view result)
 {
 	struct gateway_call *call = gateway_call_of(c);
 
 	buf_reset(&call->response);
 	rpc_put_result(&call->response, call->id, result);
-	check_response(call);
+	on_response(call);
 }
 
 static void on_fail(struct call *c, json_t *error)
@@ -62,7 +80,7 @@ static void on_fail(struct call *c, json_t *error)
 	buf_reset(&call->response);
 	rpc_put_error_object(&call->response, call->id, error);
 	json_decref(error);
-	check_response(call);
+	on_response(call);
 }
 
 static void on_progress(struct call *c, json_t *params)

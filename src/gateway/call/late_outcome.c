@@ -89,7 +89,7 @@ static const struct call_ops late_ops = {.complete = on_late_result,
 
 void gateway_call_await_late_outcome(struct gateway_call *call)
 {
-	const bool at_provider = call->state == CALL_RUNNING && call->policy_query == NULL;
+	const bool at_provider = gateway_call_is_at_provider(call);
 
 	if (!at_provider || call->retryable || call->on_input != NULL)
 		return;

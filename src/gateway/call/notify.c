@@ -144,7 +144,7 @@ bool gateway_call_is_congested(const struct gateway_call *call)
 
 void gateway_call_flush_notifications(struct gateway_call *call)
 {
-	const bool at_provider = call->state == CALL_RUNNING && call->policy_query == NULL;
+	const bool at_provider = gateway_call_is_at_provider(call);
 
 	if (holds_enough(call) && at_provider) {
 		struct provider *provider = call->invocation.entry->provider;

@@ -34,7 +34,7 @@ static struct placement_key placement_key_of(const struct gateway_call *call)
 	    .session = call->session,
 	    .affinity = gateway_affinity_key(provider, &call->session, call->principal)};
 
-	if (key.affinity.is_principal && upstream_has_homes(provider))
+	if (key.affinity.is_principal && upstream_has_user_homes(provider))
 		placement_key_set_principal(&key, call_context_get(call->request).caller.principal);
 	return key;
 }

@@ -54,6 +54,7 @@ struct gateway_config {
 	const char *node;            /* this node's name, or NULL */
 	int64_t request_timeout_ms;  /* how long a request waits for a confirmed read */
 	int64_t partition_grace_ms;  /* how long a mutating call waits for an unreachable owner */
+	int64_t copy_period_ms;      /* see placement/copy_rules.h; 0 for the default */
 	size_t replay_bytes_max;     /* largest response of a mutating call that is journaled */
 	/* With telemetry, call metrics are sent to the node, and spans exported if tracing is set.
 	 */

@@ -15,6 +15,7 @@ struct audit_log;
 struct auth_state;
 struct call_table;
 struct catalog_changes;
+struct copy_service;
 struct digest_key_loader;
 struct listeners;
 struct placement_table;
@@ -75,6 +76,7 @@ struct gateway {
 	struct telemetry *telemetry; /* NULL if disabled or closed */
 	struct audit_log *audit;
 	struct placement_table *placements;
+	struct copy_service *copies; /* NULL if the node cannot have homes */
 	struct queue notice_outboxes;
 	struct queue catalog_syncs;
 	struct catalog_changes *changes;

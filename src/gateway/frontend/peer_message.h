@@ -18,6 +18,7 @@ enum peer_handler {
 	PEER_HANDLER_ADVERTISEMENT, /* gateway/placement/policy.c */
 	PEER_HANDLER_ASSIGNMENT,    /* gateway/placement/placement.c */
 	PEER_HANDLER_HOME,          /* gateway/placement/home_search.c */
+	PEER_HANDLER_COPY,          /* gateway/placement/copy_transfer.c */
 	PEER_HANDLER_CHANGE,        /* gateway/revision/change.c */
 	PEER_HANDLER_FILES,         /* gateway/revision/files.c */
 	PEER_HANDLER_FAILURES,      /* node/feature/account/failure_search.c */
@@ -45,6 +46,8 @@ enum peer_handler {
 	X(HOME_QUERY, 'H', HOME)                       \
 	X(HOME_ANSWER, 'h', HOME)                      \
 	X(HOME_CLAIM, 'C', HOME)                       \
+	X(HOME_TABLE_MESSAGE, 'L', HOME)               \
+	X(COPY_MESSAGE, 'Y', COPY)                     \
 	X(REVISION_CHANGE_MESSAGE, 'T', CHANGE)        \
 	X(FILES_REPORT, 'F', FILES)                    \
 	X(FILES_SERVERS_DIGEST, 'V', FILES)            \

@@ -36,6 +36,7 @@ enum node_request_type {
 	TO_NODE_REVISION,        /* the revision in force, as its entry in revision_history() */
 	TO_NODE_CHANGE_PROGRESS, /* JSON with the "id" of an `apply`, and its "progress" */
 	TO_NODE_PREREQUISITES,   /* struct prerequisites */
+	TO_NODE_COPY_COUNTS,     /* struct copy_counts */
 	TO_NODE_REVIEW,          /* a pointer to a struct review; one at a time */
 
 	/* Queries for an HTTP response. The reply is its body, and the code is its status. */
@@ -85,6 +86,7 @@ enum frontend_request_type {
 	TO_FRONTEND_RESTART_SERVER,  /* restart_on_request() */
 	TO_FRONTEND_SECRET,          /* secrets_on_request() */
 	TO_FRONTEND_DEFINITIONS,     /* pins_on_definitions_request() */
+	TO_FRONTEND_HOMES,           /* homes_on_request() */
 	TO_FRONTEND_PROBE_SIGN_IN,   /* idp_monitor_on_probe_request() */
 	TO_FRONTEND_LOG_LEVEL,       /* gateway_on_log_level() */
 	TO_FRONTEND_LIST_CALLS,      /* calls_on_list_request() */

@@ -15,6 +15,8 @@
 #include "gateway/frontend/members.h"
 #include "gateway/frontend/peer_round.h"
 #include "gateway/placement/home_choice.h"
+#include "gateway/placement/home_report.h"
+#include "gateway/placement/home_table.h"
 #include "gateway/placement/policy.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json.h"
@@ -23,13 +25,9 @@
 
 enum {
 	ANSWER_TIMEOUT_US = 2000000,
-	PAUSE_US = 1000000,  /* between two searches or checks that no event calls for */
+	PAUSE_US = 1000000,  /* between two searches that no event calls for */
 	RETRY_US = 30000000, /* between searches while the original is elsewhere */
 	RETRIES_MAX = 6,     /* of a search in which a node could not tell, with doubling pauses */
-	PROMPT_CHECKS = 16,  /* calls of an instance after which its home is checked at once */
-	LATE_CHECKS = 3,     /* after a call, for a server that writes in the background */
-	SEARCHES_PER_TICK = 4, /* for which no call waits */
-	CHECKS_PER_TICK = 16,  /* likewise */
 	UPSTREAM_NAME_SIZE = 129,
 };
 
@@ -42,16 +40,15 @@ struct peer {
 struct home_finder {
 	struct gateway *gateway;
 	struct placement_policy *policy;
-	const struct home_search_ops *ops;
+	struct home_report *report;
+	void (*on_complete)(void *arg);
 	struct queue searches;
 	struct queue rounds;
 	uint64_t last_query_id;
 	struct peer_set serving;
 	struct peer_table peers; /* includes all that serve */
-	uint64_t arrivals; /* grows when a node may have more to say than in earlier searches */
-	struct member_names members;
-	struct replica_request members_query;
-	int64_t members_due_us;
+	uint64_t arrivals;  /* grows when a node may have more to say than in earlier searches */
+	size_t n_members;   /* at the last tick */
 	json_t *inheritors; /* see note_original(); owned; may be NULL */
 };
 
@@ -80,10 +77,6 @@ struct home_search {
 	uint64_t arrivals;          /* of the finder, when the last search began */
 	uint64_t advertisements;    /* of the policy, likewise */
 	int64_t searched_us;        /* when it ended */
-
-	unsigned calls;
-	unsigned checks_left;
-	int64_t checked_us;
 };
 
 static struct frontend *frontend_of(const struct home_finder *finder)
@@ -110,15 +103,9 @@ static void update_peers(struct home_finder *finder)
 	}
 }
 
-static void on_members(struct replica_request *query, const struct ipc_reply *reply)
+static const struct member_names *members_of(const struct home_finder *finder)
 {
-	struct home_finder *finder = CONTAINER_OF(query, struct home_finder, members_query);
-	const size_t before = finder->members.n;
-
-	if (reply->outcome == IPC_DONE && reply->len == sizeof finder->members)
-		memcpy(&finder->members, reply->bytes, reply->len);
-	if (finder->members.n < before)
-		finder->arrivals++;
+	return home_table_membership(home_report_table(finder->report));
 }
 
 /* --- Messages -------------------------------------------------------------------------------- */
@@ -145,7 +132,7 @@ static void put_subject(struct buf *b, const struct home_search *search)
 	buf_text16(b, search->principal);
 }
 
-/* Returns NULL unless this node has the upstream, with homes. */
+/* Returns NULL unless this node has the upstream, with homes of users. */
 static struct provider *take_subject(const struct home_finder *finder, struct cursor *c,
                                      char ret_principal[MCP_PRINCIPAL_MAX])
 {
@@ -157,7 +144,7 @@ static struct provider *take_subject(const struct home_finder *finder, struct cu
 	    cursor_text16(c, ret_principal, MCP_PRINCIPAL_MAX) != ST_OK)
 		return NULL;
 	provider = upstream_set_find(upstreams, name, strlen(name));
-	return provider != NULL && upstream_has_homes(provider) ? provider : NULL;
+	return provider != NULL && upstream_has_user_homes(provider) ? provider : NULL;
 }
 
 static bool send_message(const struct home_finder *finder, uint64_t process, const struct buf *b)
@@ -171,13 +158,19 @@ static bool send_message(const struct home_finder *finder, uint64_t process, con
 static bool answer_locally(const struct home_finder *finder, const struct provider *provider,
                            const char *principal, struct home_answer *ret)
 {
+	struct home_use use = {0};
+
 	*ret =
 	    (struct home_answer){.process = frontend_process_id(frontend_of(finder)),
 	                         .can_start = placement_policy_can_start(finder->policy, provider)};
 	(void)snprintf(ret->own.node, sizeof ret->own.node, "%s",
 	               upstream_set_node_name(finder->gateway->config.upstreams));
-	return upstream_find_home_rank(provider, principal, &ret->own.rank) &&
-	       upstream_read_home_claim(provider, principal, &ret->known);
+	upstream_home_name(provider, principal, &use.name);
+	if (!home_report_probe(finder->report, provider, principal, &use))
+		return false;
+	(void)home_report_advance(finder->report, &use);
+	ret->own.rank = home_report_find_rank(finder->report, &use.name);
+	return home_disk_read_claim(provider, principal, &ret->known);
 }
 
 static void on_query(const struct home_finder *finder, uint64_t from, struct cursor *c)
@@ -216,7 +209,7 @@ static void note_original(struct home_finder *finder, const struct provider *pro
 static void accept_claim(const struct home_finder *finder, const struct provider *provider,
                          const char *principal, const struct home_claim *claim)
 {
-	upstream_write_home_claim(provider, principal, claim);
+	home_disk_write_claim(provider, principal, claim);
 	QUEUE_EACH (struct home_search, search, &finder->searches, link) {
 		if (search->provider == provider && search->choice.original.rank != claim->rank &&
 		    strcmp(search->principal, principal) == 0)
@@ -251,7 +244,7 @@ static void announce_claim(const struct home_search *search)
 	if (search->choice.has_copies)
 		gateway_log_upstream(gateway_of(frontend_of(finder)), LOG_NOTICE, search->provider,
 		                     "%s has files on several nodes; using those on %s. "
-		                     "`erlmcp-admin home list` on each node shows the others",
+		                     "`erlmcp-admin home list` shows the others",
 		                     search->principal, original->node);
 }
 
@@ -269,7 +262,7 @@ static void conclude(struct home_search *search)
 {
 	const struct round *round = search->round;
 
-	search->choice = home_choose(round->answers, round->n_answers, &search->finder->members);
+	search->choice = home_choose(round->answers, round->n_answers, members_of(search->finder));
 	search->n_answers = round->n_answers;
 	note_original(search->finder, search->provider, &search->choice.original);
 	search->searched_us = frontend_now_us(frontend_of(search->finder));
@@ -282,7 +275,7 @@ static void conclude(struct home_search *search)
 static void complete(struct home_search *search)
 {
 	conclude(search);
-	search->finder->ops->on_complete(search->arg);
+	search->finder->on_complete(search->arg);
 }
 
 static void on_answer(struct home_finder *finder, uint64_t from, struct cursor *c)
@@ -325,7 +318,7 @@ void home_finder_on_message(struct home_finder *finder, uint64_t from, struct by
 		on_query(finder, from, &c);
 	else if (message.at[0] == HOME_ANSWER)
 		on_answer(finder, from, &c);
-	else
+	else if (message.at[0] == HOME_CLAIM)
 		on_claim(finder, &c);
 }
 
@@ -417,7 +410,7 @@ static bool may_have_missed_files(const struct home_search *search)
 {
 	const struct home_finder *finder = search->finder;
 
-	return search->n_answers > 0 && search->n_answers < finder->members.n &&
+	return search->n_answers > 0 && search->n_answers < members_of(finder)->n &&
 	       json_object_get(finder->inheritors, upstream_name(search->provider)) != NULL;
 }
 
@@ -433,9 +426,7 @@ bool home_search_is_due(const struct home_search *search)
 	const struct home_finder *finder = search->finder;
 	const int64_t age_us = frontend_now_us(frontend_of(finder)) - search->searched_us;
 
-	if (search->round != NULL)
-		return false;
-	if (search->is_outdated || home_search_has_better_node(search))
+	if (search->is_outdated)
 		return true;
 	if (age_us < PAUSE_US)
 		return false;
@@ -450,42 +441,42 @@ bool home_search_is_due(const struct home_search *search)
 	       search->advertisements != placement_policy_count_advertisements(finder->policy);
 }
 
-/* The other nodes must learn of the first file before this one can fail. */
-static void check_for_files(struct home_search *search)
+bool home_search_is_running(const struct home_search *search)
 {
-	int64_t rank;
-
-	search->checked_us = frontend_now_us(frontend_of(search->finder));
-	if (!upstream_find_home_rank(search->provider, search->principal, &rank) || rank == 0)
-		return;
-	search->own_rank = rank;
-	search->checks_left = 0;
-	search->is_outdated = true;
+	return search->round != NULL;
 }
 
-bool home_search_on_call(struct home_search *search)
+void home_search_note_rank(struct home_search *search, int64_t rank)
 {
-	if (search->own_rank != 0)
-		return false;
-	search->checks_left = LATE_CHECKS;
-	if (search->calls < PROMPT_CHECKS) {
-		search->calls++;
-		check_for_files(search);
-	}
-	return search->own_rank != 0;
+	if (rank != search->own_rank)
+		search->is_outdated = true;
+	search->own_rank = rank;
+}
+
+int64_t home_search_found_rank(const struct home_search *search)
+{
+	return search->choice.original.rank;
+}
+
+bool home_search_confirms(const struct home_search *search, int64_t rank)
+{
+	const size_t n_members = members_of(search->finder)->n;
+
+	return rank != 0 && rank == search->choice.original.rank && n_members > 0 &&
+	       search->n_answers >= n_members;
 }
 
 /* --- The finder ------------------------------------------------------------------------------ */
 
 struct home_finder *home_finder_new(struct gateway *gw, struct placement_policy *policy,
-                                    const struct home_search_ops *ops)
+                                    struct home_report *report, void (*on_complete)(void *arg))
 {
 	struct home_finder *finder = xcalloc(1, sizeof *finder);
 
 	finder->gateway = gw;
 	finder->policy = policy;
-	finder->ops = ops;
-	finder->members_query.on_reply = on_members;
+	finder->report = report;
+	finder->on_complete = on_complete;
 	queue_init(&finder->searches);
 	queue_init(&finder->rounds);
 	return finder;
@@ -498,40 +489,18 @@ void home_finder_free(struct home_finder *finder)
 	free(finder);
 }
 
-static void tick_searches(struct home_finder *finder, int64_t now_us)
-{
-	unsigned searches = 0;
-	unsigned checks = 0;
-
-	QUEUE_EACH (struct home_search, search, &finder->searches, link) {
-		if (search->checks_left > 0 && now_us - search->checked_us >= PAUSE_US &&
-		    checks < CHECKS_PER_TICK) {
-			checks++;
-			search->checks_left--;
-			check_for_files(search);
-		}
-		if (searches < SEARCHES_PER_TICK && home_search_is_due(search) &&
-		    finder->ops->on_due(search->arg))
-			searches++;
-	}
-}
-
 void home_finder_tick(struct home_finder *finder)
 {
-	struct frontend *f = frontend_of(finder);
-	const int64_t now_us = frontend_now_us(f);
+	const int64_t now_us = frontend_now_us(frontend_of(finder));
 
 	if (finder->last_query_id == 0 && finder->inheritors == NULL)
 		return;
 	update_peers(finder);
-	if (finder->members_query.id == 0 && now_us >= finder->members_due_us) {
-		finder->members_due_us = now_us + PAUSE_US;
-		frontend_query_node(f, &finder->members_query, TO_NODE_MEMBERS, NULL, 0);
-	}
+	if (members_of(finder)->n < finder->n_members)
+		finder->arrivals++;
+	finder->n_members = members_of(finder)->n;
 	QUEUE_EACH (struct round, round, &finder->rounds, query.link) {
 		if (peer_round_is_over(&round->query, &finder->serving, now_us))
 			complete(round->search);
 	}
-	if (frontend_is_serving(f))
-		tick_searches(finder, now_us);
 }

@@ -1,19 +1,17 @@
-/* Finds the node that has a user's files for a sandboxed upstream.
+/* Asks all nodes for a user's files, where the table of homes cannot answer (home_tracker.h).
  *
- * A server's home directory exists on one node, so the user's instances must run there. The disks
- * are the only record of which node that is: before an instance is placed, a *search* asks every
- * node for the rank of its home (upstream/sandbox/home_entry.h), and the lowest is the *original*.
- * A home with nothing but caches has no rank, and then any node will do. Ranks never change, so a
- * home that is made while the original is out of reach never replaces it.
+ * A *search* asks every node for the rank of its home (upstream/sandbox/home_entry.h), and the
+ * lowest is the original. A home with nothing but caches has no rank, and then any node will do.
+ * Ranks never change, so a home that is made while the original is out of reach never replaces it.
+ * A node that is asked also offers its home to the table.
  *
  * A node that is away cannot answer. The searcher therefore sends the result to all nodes as a
  * *claim*, which they store and add to their answers. A claim only lets the model be told that its
  * files are absent; the next search corrects one that is wrong or lost.
  *
- * The owner of an instance searches again when the result may have changed: the instance has
- * written its first file, another claim has arrived, a node has started or could not read its disk,
- * or the files are elsewhere and a node's capacity has changed. placement.c then moves the instance
- * once it is idle.
+ * A search is due again when its result may have changed: the instance has written its first file,
+ * another claim has arrived, a node has started or could not read its disk, or the files are
+ * elsewhere and a node's capacity has changed.
  *
  * HTTP thread only. */
 #ifndef GATEWAY_PLACEMENT_HOME_SEARCH_H
@@ -27,24 +25,17 @@
 
 struct gateway;
 struct home_finder;
+struct home_report;
 struct home_search;
 struct placement_policy;
 
-/* Callbacks for the owner of a search. Each receives the arg of home_search_new(). */
-struct home_search_ops {
-	/* The search for which home_search_start() returned true has its result. */
-	void (*on_complete)(void *arg);
-	/* home_search_is_due() is true. Returns whether the owner has acted on that. It must not
-	 * free the search. */
-	bool (*on_due)(void *arg);
-};
-
-/* Create the state that a node's searches share. Its arguments are borrowed. */
+/* Create the state that a node's searches share. Its arguments are borrowed. on_complete receives
+ * the arg of a search for which home_search_start() returned true, once that has its result. */
 struct home_finder *home_finder_new(struct gateway *gw, struct placement_policy *policy,
-                                    const struct home_search_ops *ops);
+                                    struct home_report *report, void (*on_complete)(void *arg));
 /* Free it, after all of its searches. */
 void home_finder_free(struct home_finder *finder);
-/* End overdue searches, look for new files and report what is due. Call it on every tick. */
+/* End overdue searches. Call it on every tick. */
 void home_finder_tick(struct home_finder *finder);
 /* Handle a HOME_QUERY, HOME_ANSWER or HOME_CLAIM. A malformed message is ignored. */
 void home_finder_on_message(struct home_finder *finder, uint64_t from, struct bytes_view message);
@@ -57,12 +48,17 @@ void home_search_free(struct home_search *search);
 
 /* Ask all nodes. Returns true if on_complete will follow, and false if the result is ready. */
 CHECKED bool home_search_start(struct home_search *search);
-/* Return whether the result may be out of date, or names a better node than this one. */
+/* Return whether it waits for answers. */
+bool home_search_is_running(const struct home_search *search);
+/* Return whether the result may be out of date. */
 bool home_search_is_due(const struct home_search *search);
-/* Note that a call has left the instance on this node, which may have written files. Returns true
- * if it has written its first. */
-bool home_search_on_call(struct home_search *search);
+/* Note the present rank of this node's home. */
+void home_search_note_rank(struct home_search *search, int64_t rank);
 
+/* Return the rank of the original, or 0 if none was found. */
+int64_t home_search_found_rank(const struct home_search *search);
+/* Return whether all members have answered, and the original has this rank. */
+bool home_search_confirms(const struct home_search *search, int64_t rank);
 /* Return the process that should run the instance, or 0 if its files make no difference or their
  * nodes cannot take it. If that is `avoid`, it is disregarded until the next search. */
 uint64_t home_search_choose(struct home_search *search, uint64_t avoid);

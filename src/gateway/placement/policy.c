@@ -298,6 +298,17 @@ bool placement_policy_can_start(const struct placement_policy *policy,
 	           RANK_WOULD_EVICT;
 }
 
+bool placement_policy_peer_can_start(const struct placement_policy *policy, uint64_t process,
+                                     const struct provider *provider)
+{
+	const struct peer *peer = peer_table_find(&policy->peers, process);
+
+	if (!frontend_process_is_available(policy->frontend, process))
+		return false;
+	return peer == NULL || peer->list.len == 0 ||
+	       rank_of_peer(policy, process, provider) <= RANK_WOULD_EVICT;
+}
+
 uint64_t placement_policy_count_advertisements(const struct placement_policy *policy)
 {
 	return policy->advertisements;

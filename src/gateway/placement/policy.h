@@ -64,6 +64,10 @@ uint64_t placement_policy_choose(struct placement_policy *policy, const struct p
 bool placement_policy_can_start(const struct placement_policy *policy,
                                 const struct provider *provider);
 
+/* Return whether another process serves and would too. One that has just started is believed to. */
+bool placement_policy_peer_can_start(const struct placement_policy *policy, uint64_t process,
+                                     const struct provider *provider);
+
 /* Return the number of advertisements received, which grows whenever a peer's capacity changes. */
 uint64_t placement_policy_count_advertisements(const struct placement_policy *policy);
 

@@ -5,6 +5,7 @@
 #include "auth/identity/tables.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "gateway/placement/home_report.h"
 #include "lib/base/json_text.h"
 #include "upstream/homes.h"
 
@@ -17,6 +18,7 @@ static void remove_homes(const struct removals *removals, const char *owner,
 
 	upstream_set_remove_homes(removals->gateway->config.upstreams, owner,
 	                          json_get_int(record, "created_ms"));
+	home_report_recheck(home_report_of(removals->gateway));
 }
 
 static bool on_block(struct table_mirror *mirror, const struct table_row *old,

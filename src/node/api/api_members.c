@@ -47,16 +47,19 @@ static const struct command_spec {
 	enum plan_kind kind;
 	int target_arg;   /* index of the target node; -1 defaults to this node */
 	int replaced_arg; /* index of the node to replace, or -1 */
+	bool has_option;  /* the last argument is one of is_valid_option() */
 } command_specs[] = {
-    {"join", 1, MEMBERSHIP_CMD_PLAN, PLAN_JOIN, 0, -1},
-    {"join", 2, MEMBERSHIP_CMD_PLAN, PLAN_JOIN, 0, -1},
-    {"leave", 1, MEMBERSHIP_CMD_PLAN, PLAN_LEAVE, 0, -1},
-    {"leave", 0, MEMBERSHIP_CMD_PLAN, PLAN_LEAVE, -1, -1},
-    {"replace", 2, MEMBERSHIP_CMD_PLAN, PLAN_REPLACE, 1, 0},
-    {"promote", 1, MEMBERSHIP_CMD_PLAN, PLAN_PROMOTE, 0, -1},
-    {"demote", 1, MEMBERSHIP_CMD_PLAN, PLAN_DEMOTE, 0, -1},
-    {"transfer_leader", 1, MEMBERSHIP_CMD_TRANSFER, PLAN_NONE, 0, -1},
-    {"cancel", 0, MEMBERSHIP_CMD_CANCEL, PLAN_NONE, -1, -1},
+    {"join", 1, MEMBERSHIP_CMD_PLAN, PLAN_JOIN, 0, -1, false},
+    {"join", 2, MEMBERSHIP_CMD_PLAN, PLAN_JOIN, 0, -1, true},
+    {"leave", 2, MEMBERSHIP_CMD_PLAN, PLAN_LEAVE, 0, -1, true},
+    {"leave", 1, MEMBERSHIP_CMD_PLAN, PLAN_LEAVE, 0, -1, false},
+    {"leave", 0, MEMBERSHIP_CMD_PLAN, PLAN_LEAVE, -1, -1, false},
+    {"replace", 2, MEMBERSHIP_CMD_PLAN, PLAN_REPLACE, 1, 0, false},
+    {"replace", 3, MEMBERSHIP_CMD_PLAN, PLAN_REPLACE, 1, 0, true},
+    {"promote", 1, MEMBERSHIP_CMD_PLAN, PLAN_PROMOTE, 0, -1, false},
+    {"demote", 1, MEMBERSHIP_CMD_PLAN, PLAN_DEMOTE, 0, -1, false},
+    {"transfer_leader", 1, MEMBERSHIP_CMD_TRANSFER, PLAN_NONE, 0, -1, false},
+    {"cancel", 0, MEMBERSHIP_CMD_CANCEL, PLAN_NONE, -1, -1, false},
 };
 
 static const struct command_spec *find_command_spec(const struct api_entry *entry)
@@ -71,29 +74,41 @@ static const struct command_spec *find_command_spec(const struct api_entry *entr
 	return &command_specs[i];
 }
 
-/* Parse the Role argument of join/2. Returns false unless it is standby or voter. */
-static bool parse_role(const struct term *t, struct membership_command *command)
+/* Return whether a command of this kind accepts the option. */
+static bool is_valid_option(enum plan_kind kind, const struct term *option)
 {
-	if (term_is_atom(t, "standby"))
-		command->kind = PLAN_STANDBY;
-	return term_is_atom(t, "standby") || term_is_atom(t, "voter");
+	if (kind == PLAN_JOIN)
+		return term_is_atom(option, "standby") || term_is_atom(option, "voter");
+	if (kind == PLAN_LEAVE && term_is_atom(option, "temporary"))
+		return true;
+	return term_is_atom(option, "accept_data_loss");
+}
+
+static bool has_option(const struct api_call *call, const char *name)
+{
+	return find_command_spec(call->entry)->has_option &&
+	       term_is_atom(call->args[call->entry->arity - 1], name);
 }
 
 static void api_membership_command(struct api_host *host, struct api_call *call)
 {
 	const struct command_spec *spec = find_command_spec(call->entry);
-	struct membership_command command = {.type = spec->type, .kind = spec->kind};
+	struct membership_command command = {
+	    .type = spec->type, .kind = has_option(call, "standby") ? PLAN_STANDBY : spec->kind};
 
 	memcpy(command.subject, host->config->node_name, sizeof command.subject);
 	if ((spec->target_arg >= 0 &&
 	     !parse_node_name(call->args[spec->target_arg], command.subject)) ||
 	    (spec->replaced_arg >= 0 &&
 	     !parse_node_name(call->args[spec->replaced_arg], command.other)) ||
-	    (call->entry->arity == 2 && spec->replaced_arg < 0 &&
-	     !parse_role(call->args[1], &command)))
+	    (spec->has_option && !is_valid_option(spec->kind, call->args[spec->arity - 1])))
 		api_badarg(call);
-	else
+	else if (has_option(call, "temporary"))
 		core_change_membership(host->core, &command, on_command_done, call);
+	else
+		host->ops->change_membership(host->arg, &command,
+		                             has_option(call, "accept_data_loss"), on_command_done,
+		                             call);
 }
 
 static void api_get_membership_change(struct api_host *host, struct api_call *call)
@@ -101,15 +116,16 @@ static void api_get_membership_change(struct api_host *host, struct api_call *ca
 	struct arena *a = &call->arena;
 	struct cluster_status *status = arena_alloc(a, sizeof *status);
 	struct raft_view raft;
+	const char *text;
 
 	if (status == NULL) {
 		api_raise(call, NULL);
 		return;
 	}
 	core_status(host->core, status, &raft);
-	api_reply(call, status->change[0] == '\0'
-	                    ? term_atom(a, "none")
-	                    : term_binary(a, status->change, strlen(status->change)));
+	text = status->change[0] != '\0' ? status->change : host->ops->describe_handover(host->arg);
+	api_reply(call,
+	          text[0] == '\0' ? term_atom(a, "none") : term_binary(a, text, strlen(text)));
 }
 
 static void api_bootstrap(struct api_host *host, struct api_call *call)
@@ -251,14 +267,18 @@ const struct api_entry api_membership_functions[] = {
      .doc = "Like join/1. Role is voter or standby. A standby is a non-voting member that replaces an unreachable voter."},
     {"erlmcp_cluster_membership", "leave", 1, "Node", .handler = api_membership_command, .is_intervention = true,
      .doc = "Removes Node from the cluster and stops it. Returns {ok, Text}.",
-     .details = "The change is rejected if the remaining members could not continue to serve requests.",
+     .details = "The change is rejected if the remaining members could not continue to serve requests. Node first hands over its users' files.",
      .example = "erlmcp_cluster_membership:leave('erlmcp@node4')."},
     {"erlmcp_cluster_membership", "leave", 0, "", .handler = api_membership_command, .is_intervention = true,
      .doc = "Removes this node from the cluster and stops it. Returns {ok, Text}."},
+    {"erlmcp_cluster_membership", "leave", 2, "Node, Option", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Like leave/1, without the handover. Option is accept_data_loss or temporary."},
     {"erlmcp_cluster_membership", "replace", 2, "Old, New", .handler = api_membership_command, .is_intervention = true,
      .doc = "Adds New, then removes Old. The operation continues across leader changes. Returns {ok, Text}.",
      .details = "The cluster never drops below its original size.",
      .example = "erlmcp_cluster_membership:replace('erlmcp@node3', 'erlmcp@node4')."},
+    {"erlmcp_cluster_membership", "replace", 3, "Old, New, Option", .handler = api_membership_command, .is_intervention = true,
+     .doc = "Like replace/2, without the handover. Option is accept_data_loss."},
     {"erlmcp_cluster_membership", "promote", 1, "Node", .handler = api_membership_command, .is_intervention = true,
      .doc = "Promotes a standby to voter. Returns {ok, Text}.",
      .details = "Waits for the standby to catch up first.",

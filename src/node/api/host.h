@@ -36,6 +36,13 @@ struct api_host_ops {
 	void (*upstream_logs)(void *arg, const json_t *filter, struct buf *b);
 	/* Append the named part of a bug report to b. Returns false if there is no such part. */
 	bool (*diagnostics)(void *arg, const char *part, struct buf *b);
+	/* Like core_change_membership(), but a member that is removed first hands over its users'
+	 * files, unless accepts_loss is set. done may get ST_OK while that is still going on. */
+	void (*change_membership)(void *arg, const struct membership_command *command,
+	                          bool accepts_loss, core_membership_cb done, void *done_arg);
+	/* Return what such a handover is waiting for, or "". The text is valid until the loop
+	 * continues. */
+	const char *(*describe_handover)(void *arg);
 	/* Add a finished call to the audit log. ok and value are those of api_done_cb. */
 	void (*record_change)(void *arg, const struct api_call *call, bool ok,
 	                      const struct term *value);
@@ -57,6 +64,7 @@ struct api_host {
 	const json_t *local_entries; /* catalog_names() of the locally configured entries */
 	bool closed;                 /* the node is shutting down */
 	bool backing_up;             /* a backup is in progress */
+	unsigned pack_requests;      /* reads of packs in progress */
 };
 
 #endif

@@ -152,6 +152,20 @@ static bool has_lease(const struct formatter *p)
 	return json_number_value(json_object_get(raft, "lease_left_ms")) > 0;
 }
 
+/* Render the removals that wait for a handover, which precedes their membership change. */
+static void render_handovers(const struct formatter *p)
+{
+	const json_t *removal;
+	size_t i;
+
+	json_array_foreach (json_object_get(p->status, "removals"), i, removal) {
+		if (!json_is_str(json_object_get(removal, "state"), "waiting"))
+			continue;
+		buf_printf(p->out, "Removal ");
+		format_wrapped(p, json_get_str(removal, "text"), 9, 8);
+	}
+}
+
 static void render_details(const struct formatter *p)
 {
 	const json_t *quorum = json_object_get(p->status, "quorum");
@@ -175,6 +189,7 @@ static void render_details(const struct formatter *p)
 		buf_printf(p->out, "Change  ");
 		format_wrapped(p, json_get_str(p->status, "change"), 9, 8);
 	}
+	render_handovers(p);
 	buf_printf(p->out, "Log      stored %lld, committed %lld, applied %lld\n",
 	           json_get_int(raft, "stored"), json_get_int(raft, "commit"),
 	           json_get_int(raft, "applied"));

@@ -5,6 +5,7 @@
 
 #include "config/settings.h"
 #include "lib/base/alloc.h"
+#include "node/departures.h"
 #include "node/feature/revisions/feature.h"
 #include "node/health/health_inputs.h"
 #include "node/node_internal.h"
@@ -99,6 +100,7 @@ void node_status_json(struct node *n, struct buf *b)
 	struct health_inputs inputs;
 	char warning[512];
 	json_auto_t *link_errors = link_watch_errors(n);
+	json_auto_t *removals = departures_status(n);
 	struct status_extra extra = {
 	    .config = &settings,
 	    .node = n->config->node_name,
@@ -118,6 +120,8 @@ void node_status_json(struct node *n, struct buf *b)
 	    .upstream_config = &n->upstream_config,
 	    .key_rotation = n->rollout.prerequisites.key_rotation,
 	    .link_errors = link_errors,
+	    .copy_counts = n->copy_counts,
+	    .removals = removals,
 	    .catalog_status = n->catalog_status,
 	    .drain = n->drain.phase == DRAIN_OFF ? NULL : &n->drain.status,
 	    .drain_deadline_us = n->drain.deadline_us,

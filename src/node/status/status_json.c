@@ -395,6 +395,12 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 		    json_pack("{s:s, s:i}", "address", x->dist_address, "port", (int)x->dist_port));
 	if (x->link_errors != NULL)
 		(void)json_object_set(root, "link_errors", x->link_errors);
+	if (x->copy_counts.homes > 0)
+		(void)json_object_set_new(root, "homes",
+		                          json_pack("{s:o, s:o, s:o}", "count",
+		                                    uint_json(x->copy_counts.homes), "uncopied",
+		                                    uint_json(x->copy_counts.uncopied), "too_large",
+		                                    uint_json(x->copy_counts.too_large)));
 	if (c->quorum_stalled)
 		(void)json_object_set_new(root, "quorum_stalled", json_true());
 	if (x->http_port_busy)
@@ -411,6 +417,8 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 		(void)json_object_set_new(root, "key_rotation", json_text(x->key_rotation));
 	if (x->files != NULL && x->files[0] != '\0')
 		(void)json_object_set_new(root, "files", json_text(x->files));
+	if (json_array_size(x->removals) > 0)
+		(void)json_object_set(root, "removals", x->removals);
 	if (x->upstream_config != NULL)
 		(void)json_object_set_new(root, "upstream_config", upstream_config_json(x));
 	json_write_line(b, root);

@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "gateway/placement/copy_service.h"
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "node/health/health.h"
@@ -64,7 +65,9 @@ struct status_extra {
 	const struct upstream_config_report *upstream_config; /* may be NULL */
 	const char *key_rotation; /* when older secrets keys can be deleted; may be NULL */
 	json_t *link_errors;      /* see link_watch_errors(); may be NULL */
-	json_t *catalog_status;   /* see upstream_set_catalog_status(); may be NULL */
+	struct copy_counts copy_counts;
+	json_t *catalog_status; /* see upstream_set_catalog_status(); may be NULL */
+	json_t *removals;       /* see departures_status(); may be NULL */
 	/* Latest report from each member, or NULL, in the same order as in the cluster status. */
 	const struct core_report *reports[MEMBERS_MAX];
 };

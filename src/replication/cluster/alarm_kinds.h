@@ -117,7 +117,9 @@
 	/* This node was started with upstreams_disabled. */                          \
 	X(UPSTREAMS_DISABLED, "upstreams_disabled", "upstreams disabled")             \
 	/* An access rule constrains an argument that its tool lacks. */              \
-	X(RULE_INEFFECTIVE, "rule_ineffective", "ineffective access rule")
+	X(RULE_INEFFECTIVE, "rule_ineffective", "ineffective access rule")            \
+	/* The table of homes has no room for another. */                             \
+	X(HOMES_FULL, "homes_full", "table of homes full")
 
 /* Conditions that a node reports as needing an operator's attention. ALARM_MAP lists and describes
  * them. */

@@ -23,6 +23,9 @@
 	X(secrets_keys, 1000, 1 << 20)       \
 	X(revisions, 1024, 9 << 20)          \
 	X(record_keepers, 1000, 256 << 10)   \
+	X(homes, 55000, 8704 << 10)          \
+	X(home_members, 128, 36 << 10)       \
+	X(home_deletions, 2000, 256 << 10)   \
 	X(digest_secret, 8, 512)
 
 #define TABLE_DECLARATION(name, rows, bytes) extern const struct table name##_table;

@@ -15,7 +15,7 @@
 enum {
 	METRICS_DEVICES_MAX = 64,     /* enough network devices for a host with many containers */
 	METRICS_DEVICE_NAME_MAX = 32, /* IFNAMSIZ is 16 */
-	METRICS_LIMITS_MAX = 64,
+	METRICS_LIMITS_MAX = 72,
 };
 
 /* Metric values for one expected cluster member. NaN omits the sample. */

@@ -55,6 +55,12 @@ struct upstream_set_ops {
 	bool (*has_other_node)(void *arg, struct provider *p);
 	/* Return whether all members use home_entry_rank_by_size(). Optional. */
 	bool (*may_rank_by_size)(void *arg);
+	/* A process has started, finished a call or stopped in the home with this ID. shared_server
+	 * is the name of its upstream if that is "shared", or else NULL. Optional. */
+	void (*on_home_used)(void *arg, const char *entry, const char *shared_server);
+	/* Return whether no process may run in the principal's home, because this node is being
+	 * removed. principal is "" for a "cluster" upstream. Optional. */
+	bool (*is_home_closed)(void *arg, const struct provider *p, const char *principal);
 	/* Return whether an operator has blocked a user's principal. user is its name, or "" if
 	 * that is not known. Optional. */
 	bool (*is_blocked)(void *arg, const char *principal, const char *user);

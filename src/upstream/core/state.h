@@ -11,6 +11,7 @@
 #include "upstream/core/identity_token.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/options.h"
+#include "upstream/provider/home_status.h"
 #include "upstream/provider/provider.h"
 
 struct catalog;
@@ -21,6 +22,7 @@ struct http_pool;
 struct mismatch;
 struct output_history;
 struct output_log;
+struct pack_store;
 struct package;
 struct package_set;
 struct pool_account;
@@ -76,7 +78,8 @@ struct upstream_set {
 	struct confinement *confinement;
 	struct package_set *packages;
 	struct output_log *output;
-	struct http_pool *http; /* NULL until first needed */
+	struct http_pool *http;   /* NULL until first needed */
+	struct pack_store *packs; /* likewise */
 };
 
 /* Whether a "shared" stdio upstream needs a companion (upstream/instance/companion.h). */
@@ -153,6 +156,7 @@ struct upstream {
 	int64_t placed_at_ms;   /* if placed_here: when it became the owner */
 	pid_t exiting_pid;      /* process of the last detached cluster-wide instance, or 0 */
 	json_t *move_reminders; /* see state_loss_record_move(); owned; NULL unless just moved */
+	struct home_notes home_notes; /* of the cluster-wide instance */
 
 	/* The parts; owned. */
 	struct upstream_config *config; /* a reload changes its contents, but not its address */

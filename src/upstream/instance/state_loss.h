@@ -4,7 +4,8 @@
  * up to three reminders, until a small result or an error has carried one.
  *
  * A response can be lost, and an instance cannot tell its user's conversations apart. While its
- * files are or may be absent, all of its results therefore say so. Those repetitions never make a
+ * files are or may be absent, all of its results therefore say so, as they do for a day after
+ * its files were restored, lost or set aside. Those repetitions never make a
  * call fail. */
 #ifndef UPSTREAM_INSTANCE_STATE_LOSS_H
 #define UPSTREAM_INSTANCE_STATE_LOSS_H
@@ -12,10 +13,11 @@
 #include <stdint.h>
 
 struct call;
+struct home_status;
 struct instance;
 struct upstream;
 
-enum { STATE_LOSS_NOTE_MAX = 640 }; /* bytes */
+enum { STATE_LOSS_NOTE_MAX = 1280 }; /* bytes */
 
 /* Record that a cluster-wide instance may have left its files on another node. All principals share
  * those files, so each of them gets the note once. up->move_reminders maps those who have had it to
@@ -27,15 +29,13 @@ void state_loss_expire_move(struct upstream *up, int64_t now_ms);
  * never make a call fail. */
 bool state_loss_is_advisory(const struct instance *inst);
 
-/* Record that the files of an assigned instance's user are on another node. That calls for a note
- * even if no state was lost. */
-void state_loss_record_absent_files(struct instance *inst);
-/* Record that they are on this node, which changes the text of a pending note. */
-void state_loss_record_present_files(struct instance *inst);
-/* Record that they may be on a node that could not be asked. That calls for a note too. */
-void state_loss_record_unknown_files(struct instance *inst);
-/* Record that no node has any. */
-void state_loss_record_no_files(struct instance *inst);
+/* Record the status of the files of an assigned instance, or of a cluster-wide one, for which inst
+ * may be NULL. That can call for a note even if no state was lost. It can be repeated. */
+void state_loss_record_home(struct upstream *up, struct instance *inst,
+                            const struct home_status *status);
+/* Return whether a result of such an instance has told the history of this status. */
+bool state_loss_has_told_history(struct upstream *up, struct instance *inst,
+                                 const struct home_status *status);
 
 /* Return whether the caller has yet to get the note for the first time. */
 bool state_loss_is_news(const struct instance *inst, const struct call *call);

@@ -154,7 +154,8 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 	}
 	if (owner.key == NULL) {
 		add_home_id(policy, up,
-		            upstream_config_is_shared(up->config) ? "shared" : "discovery", nobody);
+		            upstream_config_is_shared(up->config) ? HOME_KIND_SHARED : "discovery",
+		            nobody);
 		return;
 	}
 	if (owner.principal != NULL)
@@ -245,6 +246,7 @@ static void exclude_paths(struct buf *policy, const struct upstream_set *set,
 		exclude_path(policy, set, item, json_string_value(json_array_get(paths, i)));
 }
 
+/* up is NULL for a process of no upstream. */
 static void hide_others(struct buf *policy, const struct upstream *up,
                         const struct upstream_set *set)
 {
@@ -254,8 +256,10 @@ static void hide_others(struct buf *policy, const struct upstream *up,
 	json_object_foreach (set->confinement->secret_paths, path, value)
 		exclude_path(policy, set, SANDBOX_PROTECT, path);
 	QUEUE_EACH (const struct upstream, other, &set->upstreams, link) {
-		if (other == up ||
-		    (set != up->set && strcmp(other->config->name, up->config->name) == 0))
+		const bool is_predecessor = up != NULL && set != up->set &&
+		                            strcmp(other->config->name, up->config->name) == 0;
+
+		if (other == up || is_predecessor)
 			continue;
 		exclude_paths(policy, set, SANDBOX_HIDE,
 		              json_object_get(other->config->sandbox, "write"));
@@ -534,6 +538,24 @@ enum status confinement_spawn_helper(const struct upstream_set *set,
 
 	begin_policy(&policy, set);
 	return start_launcher(set, *config, &policy, text_view(""), ops, ret, errmsg);
+}
+
+enum status confinement_spawn_packer(const struct upstream_set *set,
+                                     const struct subprocess_config *config,
+                                     const struct subprocess_ops *ops, struct bytes_view input,
+                                     struct subprocess **ret, char errmsg[SUBPROCESS_ERRMSG_MAX])
+{
+	char *argv[] = {launcher_name, NULL};
+	struct subprocess_config launcher = *config;
+	struct buf policy;
+
+	launcher.argv = argv;
+	launcher.watchdog = set->guard;
+	begin_policy(&policy, set);
+	add_item(&policy, SANDBOX_PACKER, "1");
+	exclude_paths(&policy, set, SANDBOX_PROTECT, set->options.sandbox.protected_paths);
+	hide_others(&policy, NULL, set);
+	return start_launcher(set, launcher, &policy, input, ops, ret, errmsg);
 }
 
 /* --- Deleting expired homes ------------------------------------------------------------------ */

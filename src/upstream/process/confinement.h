@@ -66,6 +66,14 @@ CHECKED enum status confinement_spawn_helper(const struct upstream_set *set,
                                              struct subprocess **ret,
                                              char errmsg[SUBPROCESS_ERRMSG_MAX]);
 
+/* Start the launcher to pack or unpack a home (upstream/sandbox/packer.h), with its order as the
+ * input. config has only the limits. */
+CHECKED enum status confinement_spawn_packer(const struct upstream_set *set,
+                                             const struct subprocess_config *config,
+                                             const struct subprocess_ops *ops,
+                                             struct bytes_view input, struct subprocess **ret,
+                                             char errmsg[SUBPROCESS_ERRMSG_MAX]);
+
 /* Return whether any upstream has a sandbox, or had one before it was removed. */
 bool confinement_is_used(const struct upstream_set *set);
 

@@ -79,7 +79,7 @@ static int read_rank_by_size(const char *request, int option, struct buf *b)
 	int error;
 
 	(void)split_request(request, entry);
-	error = home_entry_rank_by_size(entry);
+	error = home_entry_rank_by_size(entry, false);
 	return error == 0 ? read_rank(request, option, b) : error;
 }
 
@@ -140,17 +140,15 @@ static int run_for_principal(struct homes *homes, const struct upstream *up, con
 {
 	const char *root = up->set->options.sandbox.homes;
 	AUTO_BUF result = buf_with_limit(HOME_FACT_SIZE);
-	int error = homes_load_origin(homes, root);
 	char request[PATH_MAX];
 	char id[HOME_ID_SIZE];
+	int error = homes_find_id(homes, up, principal, id);
 
 	ret[0] = '\0';
 	if (error != 0)
 		return error;
 	if (strchr(operation.value, '/') != NULL)
 		return EINVAL;
-	if (!homes_compute_id(homes, up, HOME_KIND_PRINCIPAL, text_view(principal), id))
-		return ENOMEM;
 	if (snprintf(request, sizeof request, "%s%s/%s %s", root, operation.directory, id,
 	             operation.value) >= PATH_MAX)
 		return ENAMETOOLONG;
@@ -212,6 +210,17 @@ bool homes_compute_id(const struct homes *homes, const struct upstream *up, cons
 	return is_done;
 }
 
+int homes_find_id(struct homes *homes, const struct upstream *up, const char *principal,
+                  char ret[HOME_ID_SIZE])
+{
+	const char *kind = principal[0] == '\0' ? HOME_KIND_SHARED : HOME_KIND_PRINCIPAL;
+	const int error = homes_load_origin(homes, up->set->options.sandbox.homes);
+
+	if (error != 0)
+		return error;
+	return homes_compute_id(homes, up, kind, text_view(principal), ret) ? 0 : ENOMEM;
+}
+
 const char *homes_name_of(const char *principal)
 {
 	return text_starts_with(principal, "user:") ? principal + strlen("user:") : principal;
@@ -240,6 +249,11 @@ int64_t homes_find_removal(const struct homes *homes, const char *principal)
 	if (principal == NULL || homes->removals == NULL)
 		return 0;
 	disk_quota_principal_id(principal, owner);
+	return homes_find_owner_removal(homes, owner);
+}
+
+int64_t homes_find_owner_removal(const struct homes *homes, const char *owner)
+{
 	return json_get_int(homes->removals, owner);
 }
 
@@ -280,7 +294,7 @@ int homes_find_rank(struct homes *homes, const struct upstream *up, const char *
 	error = run_for_principal(homes, up, principal, (struct operation){read_fn, "", removal},
 	                          value);
 	*ret = strtoll(value, NULL, 10);
-	if (*ret < 0) {
+	if (*ret < 0 && principal[0] != '\0') {
 		add_name(homes, up, principal, HOME_FACT_SERVER, up->config->name);
 		add_name(homes, up, principal, HOME_FACT_USER, homes_name_of(principal));
 	}

@@ -16,6 +16,8 @@ enum { HOME_ID_SIZE = 25 }; /* of an entry's name, including the NUL */
 
 /* The kind of entry that belongs to a principal. */
 #define HOME_KIND_PRINCIPAL "principal"
+/* The kind of the entry in which a "shared" or "cluster" server runs. */
+#define HOME_KIND_SHARED "shared"
 
 /* It starts zeroed, and its fields are private. */
 struct homes {
@@ -47,8 +49,16 @@ bool homes_add_removal(struct homes *homes, const char *owner, int64_t removal_m
 /* Return the Unix time of the principal's latest removal, or 0. principal may be NULL. */
 int64_t homes_find_removal(const struct homes *homes, const char *principal);
 
+/* Return the same for a SANDBOX_OWNER_ID. */
+int64_t homes_find_owner_removal(const struct homes *homes, const char *owner);
+
 /* Append all removals to b, as the sweep reads them (sandbox_launcher_main()). */
 void homes_list_removals(const struct homes *homes, struct buf *b);
+
+/* Write the name of the principal's entry, or for "" that of a "cluster" server's. Returns 0 or an
+ * errno value. */
+CHECKED int homes_find_id(struct homes *homes, const struct upstream *up, const char *principal,
+                          char ret[HOME_ID_SIZE]);
 
 /* Store the home_entry_rank() of the principal's entry in *ret, or 0 if the entry is of another
  * holder of the name. Returns 0 or an errno value. */

@@ -64,7 +64,7 @@ const char *descriptor_path(int fd, char ret[DESCRIPTOR_PATH_MAX])
 
 static bool is_covered(const char *path, char *const *list)
 {
-	for (; *list != NULL; list++) {
+	for (; list != NULL && *list != NULL; list++) {
 		const size_t len = strlen(*list);
 
 		if (strncmp(path, *list, len) == 0 && (path[len] == '\0' || path[len] == '/'))

@@ -8,8 +8,8 @@ enum { DESCRIPTOR_PATH_MAX = 32 };
 
 /* NULL-terminated lists of canonical paths. Each path includes everything below it. */
 struct file_access {
-	char *const *writable;
-	char *const *secret; /* cannot be granted */
+	char *const *writable; /* may be NULL if there are none */
+	char *const *secret;   /* cannot be granted */
 };
 
 /* Return whether the system call with this number changes a mode, an owner or times. */

@@ -18,6 +18,7 @@
 #include "lib/base/alloc.h"
 #include "upstream/sandbox/held_files.h"
 #include "upstream/sandbox/home_entry.h"
+#include "upstream/sandbox/pack_file.h"
 
 enum {
 	POLL_INTERVAL_MS = 50,
@@ -68,6 +69,7 @@ struct monitor {
 	time_t measuring_since_s;
 	struct home *homes;
 	size_t n_homes;
+	struct home packs; /* measured only so that their space does not count as missing */
 };
 
 static time_t now_s(void)
@@ -86,6 +88,32 @@ static void sleep_or_exit(void)
 
 /* --- Free space ------------------------------------------------------------------------------ */
 
+static uint64_t compute_reserve(enum resource resource, uint64_t total)
+{
+	return MIN(total / RESERVE_DIVISOR, reserve_max[resource]);
+}
+
+static uint64_t compute_log_room(uint64_t total_bytes)
+{
+	return MIN(total_bytes / LOG_ROOM_DIVISOR, LOG_ROOM_MAX);
+}
+
+uint64_t disk_monitor_find_room(const char *path)
+{
+	uint64_t free_bytes;
+	uint64_t total;
+	struct statfs fs;
+
+	if (statfs(path, &fs) != 0 || fs.f_ffree < 2 * compute_reserve(INODES, fs.f_files))
+		return 0;
+	if (fs.f_blocks == 0) /* the file system has no limit */
+		return INT64_MAX;
+	total = (uint64_t)fs.f_blocks * (uint64_t)fs.f_bsize;
+	free_bytes = (uint64_t)fs.f_bavail * (uint64_t)fs.f_bsize;
+	return free_bytes -
+	       MIN(free_bytes, compute_reserve(BYTES, total) + compute_log_room(total));
+}
+
 static void read_free_space(struct monitor *monitor)
 {
 	struct statfs fs;
@@ -94,14 +122,13 @@ static void read_free_space(struct monitor *monitor)
 		return;
 	monitor->free[BYTES] = (uint64_t)fs.f_bavail * (uint64_t)fs.f_bsize;
 	monitor->free[INODES] = fs.f_ffree;
-	monitor->reserve[BYTES] = (uint64_t)fs.f_blocks * (uint64_t)fs.f_bsize / RESERVE_DIVISOR;
+	monitor->reserve[BYTES] =
+	    compute_reserve(BYTES, (uint64_t)fs.f_blocks * (uint64_t)fs.f_bsize);
 	if (monitor->shares_disk)
-		monitor->log_room[BYTES] = MIN(
-		    (uint64_t)fs.f_blocks * (uint64_t)fs.f_bsize / LOG_ROOM_DIVISOR, LOG_ROOM_MAX);
-	monitor->reserve[INODES] = fs.f_files / RESERVE_DIVISOR;
+		monitor->log_room[BYTES] =
+		    compute_log_room((uint64_t)fs.f_blocks * (uint64_t)fs.f_bsize);
+	monitor->reserve[INODES] = compute_reserve(INODES, fs.f_files);
 	for (int i = 0; i < RESOURCES; i++) {
-		if (monitor->reserve[i] > reserve_max[i])
-			monitor->reserve[i] = reserve_max[i];
 		if (monitor->free[i] > monitor->baseline[i])
 			monitor->baseline[i] = monitor->free[i];
 		monitor->recovered[i] = MAX(monitor->recovered[i], monitor->free[i]);
@@ -265,7 +292,7 @@ static struct home *next_process(const struct monitor *monitor, DIR *processes, 
 static void balance_measurement(struct monitor *monitor, enum resource resource,
                                 uint64_t free_before)
 {
-	uint64_t measured = 0;
+	uint64_t measured = monitor->packs.used[resource];
 	uint64_t accounted;
 
 	for (size_t i = 0; i < monitor->n_homes; i++)
@@ -290,6 +317,8 @@ static void measure(struct monitor *monitor)
 	list_homes(monitor);
 	for (size_t i = 0; i < monitor->n_homes; i++)
 		measure_home(monitor, &monitor->homes[i]);
+	monitor->packs = (struct home){.id = PACK_DIRECTORY};
+	measure_home(monitor, &monitor->packs);
 	processes = opendir("/proc");
 	while ((home = next_process(monitor, processes, &pid)) != NULL)
 		held_files_add(&home->held, monitor->root, pid);

@@ -20,6 +20,7 @@
 #include "upstream/sandbox/deletion.h"
 #include "upstream/sandbox/home_entry.h"
 #include "upstream/sandbox/internal.h"
+#include "upstream/sandbox/pack_file.h"
 
 enum {
 	/* Programs such as Chromium create sockets in TMPDIR, whose paths are limited to 107 bytes.
@@ -31,11 +32,6 @@ enum {
 	EXIT_POLLS = 100,
 	EXIT_POLL_MS = 100,
 };
-
-/* Identifies the entries that the sweep may delete. */
-#define MARKER ".erlmcp-home"
-/* Identifies those that expire as soon as they are unused. */
-#define TEMPORARY_MARKER ".temporary"
 
 /* The times of an entry that the next sweep is to delete. */
 static const struct timespec long_ago[2];
@@ -220,7 +216,7 @@ struct private_dirs home_open(const struct sandbox_policy *policy)
 	lock_entry(dirs.entry, &dirs);
 	dirs.home = launcher_format("%s/home", dirs.entry);
 	dirs.tmp = launcher_format("%s/tmp", dirs.entry);
-	make_directory(launcher_format("%s/" MARKER, dirs.entry));
+	make_directory(launcher_format("%s/" HOME_MARKER, dirs.entry));
 	error = record_origin(root, policy->origin);
 	if (error == 0)
 		error = record_facts(dirs.entry, policy);
@@ -236,7 +232,7 @@ struct private_dirs home_open(const struct sandbox_policy *policy)
 
 void home_mark_temporary(const struct private_dirs *dirs)
 {
-	(void)mkdirat(dirs->lock_fd, TEMPORARY_MARKER, S_IRWXU);
+	(void)mkdirat(dirs->lock_fd, HOME_TEMPORARY_MARKER, S_IRWXU);
 }
 
 struct string_list home_read_write_paths(const char *homes)
@@ -308,7 +304,7 @@ void sandbox_discard(const char *homes, const char *path)
 
 	if (lstat(path, &st) != 0 || !S_ISDIR(st.st_mode) || mkdtemp(entry) == NULL)
 		return;
-	(void)mkdir(launcher_format("%s/" MARKER, entry), S_IRWXU);
+	(void)mkdir(launcher_format("%s/" HOME_MARKER, entry), S_IRWXU);
 	(void)rename(path, launcher_format("%s/home", entry));
 	(void)utimensat(AT_FDCWD, entry, long_ago, 0);
 }
@@ -330,7 +326,7 @@ static struct string_list list_entries(const char *root)
 		char *entry = launcher_format("%s/%s", root, item->d_name);
 
 		if (item->d_name[0] != '.' &&
-		    access(launcher_format("%s/" MARKER, entry), F_OK) == 0)
+		    access(launcher_format("%s/" HOME_MARKER, entry), F_OK) == 0)
 			string_list_add(&entries, entry);
 	}
 	if (stream != NULL)
@@ -427,7 +423,7 @@ static int lock_if_expired(const char *entry)
 	wait_for_removed_users(entry, fd);
 	if (flock(fd, LOCK_EX | LOCK_NB) != 0)
 		(void)futimens(fd, NULL);
-	else if (is_discarded(entry) || faccessat(fd, TEMPORARY_MARKER, F_OK, 0) == 0 ||
+	else if (is_discarded(entry) || home_entry_is_temporary(entry) ||
 	         (fstat(fd, &st) == 0 && time(NULL) - st.st_mtime > retention_s))
 		return fd;
 	(void)close(fd);
@@ -436,12 +432,12 @@ static int lock_if_expired(const char *entry)
 
 /* The home of a shared or cluster server has the files of all its users. Nothing tells it from the
  * other homes that an upstream owns, of which there is one for each purpose. */
-static bool may_have_users_files(const char *entry, int fd)
+static bool may_have_users_files(const char *entry)
 {
 	char owner[HOME_FACT_SIZE];
 	int64_t rank;
 
-	if (is_discarded(entry) || faccessat(fd, TEMPORARY_MARKER, F_OK, 0) == 0 ||
+	if (is_discarded(entry) || home_entry_is_temporary(entry) ||
 	    home_fact_read(entry, HOME_FACT_OWNER, owner) == ENOENT)
 		return false;
 	return home_entry_rank(entry, &rank) != 0 || rank != 0;
@@ -455,12 +451,12 @@ static void delete_what_has_expired(const char *entry)
 
 	if (lock_fd < 0)
 		return;
-	if (may_have_users_files(entry, lock_fd))
+	if (may_have_users_files(entry))
 		home_entry_clear_caches(entry);
 	else
 		error = home_entry_delete(entry);
 	if (error != 0) {
-		(void)mkdirat(lock_fd, MARKER, S_IRWXU);
+		(void)mkdirat(lock_fd, HOME_MARKER, S_IRWXU);
 		(void)futimens(lock_fd, long_ago);
 		(void)fprintf(
 		    stderr,
@@ -496,4 +492,5 @@ void home_sweep(struct ruleset *r, const struct sandbox_policy *policy)
 	ruleset_enforce(r);
 	for (size_t i = 0; i < expired.n; i++)
 		delete_what_has_expired(expired.items[i]);
+	pack_drafts_expire(root);
 }

@@ -75,6 +75,11 @@ void home_owner_encode(const uint8_t digest[HOME_OWNER_SIZE / 2], bool is_princi
 	ret[1] = is_principal ? '1' : '0';
 }
 
+bool home_owner_is_user(const char *owner)
+{
+	return !text_starts_with(owner, UPSTREAM_OWNER_PREFIX);
+}
+
 int home_fact_read(const char *entry, const char *name, char ret[HOME_FACT_SIZE])
 {
 	char path[PATH_MAX];
@@ -122,25 +127,32 @@ bool home_entry_has_user(const char *entry)
 {
 	char owner[HOME_FACT_SIZE];
 
-	return home_fact_read(entry, HOME_FACT_OWNER, owner) != ENOENT &&
-	       !text_starts_with(owner, UPSTREAM_OWNER_PREFIX);
+	return home_fact_read(entry, HOME_FACT_OWNER, owner) != ENOENT && home_owner_is_user(owner);
 }
 
 /* Without the fact, the time at which the owner was recorded is that of the entry's creation. */
-bool home_entry_predates(const char *entry, int64_t removal_ms)
+bool home_entry_read_removal(const char *entry, int64_t *ret)
 {
 	char value[HOME_FACT_SIZE];
 	char path[PATH_MAX];
 	struct stat owner;
-	int error;
+	const int error = home_fact_read(entry, HOME_FACT_REMOVAL, value);
 
-	if (removal_ms == 0)
-		return false;
-	error = home_fact_read(entry, HOME_FACT_REMOVAL, value);
+	*ret = INT64_MAX;
 	if (error == 0)
-		return strtoll(value, NULL, 10) < removal_ms;
-	return error == ENOENT && lstat(join(entry, HOME_FACT_OWNER, path), &owner) == 0 &&
-	       to_ms(owner.st_mtim) < removal_ms;
+		*ret = strtoll(value, NULL, 10);
+	else if (error == ENOENT && lstat(join(entry, HOME_FACT_OWNER, path), &owner) == 0)
+		*ret = to_ms(owner.st_mtim);
+	return error == 0;
+}
+
+bool home_entry_predates(const char *entry, int64_t removal_ms)
+{
+	int64_t created_after_ms = 0;
+
+	if (removal_ms != 0)
+		(void)home_entry_read_removal(entry, &created_after_ms);
+	return created_after_ms < removal_ms;
 }
 
 int64_t home_entry_recent_removal(const char *entry)
@@ -151,6 +163,13 @@ int64_t home_entry_recent_removal(const char *entry)
 	(void)home_fact_read(entry, HOME_FACT_REMOVAL, value);
 	removal_ms = strtoll(value, NULL, 10);
 	return removal_ms > (int64_t)time(NULL) * 1000 - HOME_REMOVAL_KNOWN_MS ? removal_ms : 0;
+}
+
+bool home_entry_is_temporary(const char *entry)
+{
+	char path[PATH_MAX];
+
+	return access(join(entry, HOME_TEMPORARY_MARKER, path), F_OK) == 0;
 }
 
 bool home_entry_is_over_quota(const char *entry)
@@ -184,7 +203,7 @@ struct walk {
 	char path[DEPTH_MAX * (NAME_MAX + 1) + 1]; /* of the current file, relative to the home */
 };
 
-static bool is_cache(const char *path)
+bool home_path_is_cache(const char *path)
 {
 	for (size_t i = 0; i < CACHES; i++) {
 		if (strcmp(path, caches[i]) == 0)
@@ -256,7 +275,7 @@ static int step(struct walk *walk, const struct stat *home)
 	}
 	(void)snprintf(walk->path + len, sizeof walk->path - len, "%s%s", len == 0 ? "" : "/",
 	               item->d_name);
-	if (!is_cache(walk->path) && visit(walk, dirfd(stream), item->d_name, &st))
+	if (!home_path_is_cache(walk->path) && visit(walk, dirfd(stream), item->d_name, &st))
 		note_file(walk, &st);
 	return 0;
 }
@@ -351,7 +370,7 @@ static int64_t compute_size_rank(int64_t bytes, int64_t used_s, uint16_t random)
 }
 
 /* The time at which the owner was recorded is that of the entry's creation. */
-int home_entry_rank_by_size(const char *entry)
+int home_entry_rank_by_size(const char *entry, bool is_forced)
 {
 	char value[HOME_FACT_SIZE];
 	struct found_files found;
@@ -361,7 +380,7 @@ int home_entry_rank_by_size(const char *entry)
 	int64_t used_s = 0;
 	int error;
 
-	if (home_fact_read(entry, HOME_FACT_REMOVAL, value) != ENOENT ||
+	if ((!is_forced && home_fact_read(entry, HOME_FACT_REMOVAL, value) != ENOENT) ||
 	    home_fact_read(entry, HOME_FACT_SIZE_RANK, value) != ENOENT)
 		return 0;
 	if (home_fact_read(entry, HOME_FACT_RANK, value) == 0 &&
@@ -377,6 +396,22 @@ int home_entry_rank_by_size(const char *entry)
 	(void)snprintf(value, sizeof value, "%" PRId64,
 	               compute_size_rank(found.bytes, used_s, random));
 	return home_fact_create(entry, HOME_FACT_SIZE_RANK, value);
+}
+
+int home_entry_set_rank(const char *entry, int64_t rank)
+{
+	char value[HOME_FACT_SIZE];
+
+	(void)snprintf(value, sizeof value, "%" PRId64, rank);
+	return home_fact_replace(entry, HOME_FACT_RANK, value);
+}
+
+int64_t home_entry_measure(const char *entry)
+{
+	struct found_files found;
+
+	(void)find_files(entry, true, &found);
+	return found.bytes;
 }
 
 /* --- Deleting -------------------------------------------------------------------------------- */
@@ -439,6 +474,11 @@ int home_entry_withhold(const char *entry)
 	char path[PATH_MAX];
 
 	return rename_entry(entry, HOME_WITHHELD_PREFIX, path);
+}
+
+int home_entry_set_aside(const char *entry, char ret[PATH_MAX])
+{
+	return rename_entry(entry, HOME_SET_ASIDE_PREFIX, ret);
 }
 
 int home_entry_delete(const char *entry)

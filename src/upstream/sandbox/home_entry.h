@@ -7,8 +7,8 @@
  * modification time is the time of last use.
  *
  * A user's files are whatever "home" holds apart from caches and from the files of a package. They
- * are deleted only after home_entry_discard(), which has two callers: the launcher, for a recorded
- * removal of the user, and `erlmcp-admin home clear`.
+ * are deleted only after home_entry_discard(), which is called only for a recorded removal of
+ * the user, and for `erlmcp-admin home clear`.
  *
  * All functions block on disk I/O, and may be called on any thread. */
 #ifndef UPSTREAM_SANDBOX_HOME_ENTRY_H
@@ -30,18 +30,28 @@
 #define HOME_FACT_SERVER "server"
 #define HOME_FACT_USER   "user"
 
+/* A directory in each entry, without which the sweep leaves it alone. */
+#define HOME_MARKER ".erlmcp-home"
+/* One in those that expire as soon as they are unused. */
+#define HOME_TEMPORARY_MARKER ".temporary"
+
 /* How the name of a discarded entry begins. */
 #define HOME_DISCARDED_PREFIX "removed-"
 /* How the name of a withheld entry begins. It remains an ID for `erlmcp-admin home`. */
 #define HOME_WITHHELD_PREFIX "000000000000"
+/* How the name of an entry begins that has made way for the original. It remains an ID too. */
+#define HOME_SET_ASIDE_PREFIX "ffffffffffff"
 
 /* A cluster knows of a removal for at least this long, unless a restore or recovery loses it. */
 #define HOME_REMOVAL_KNOWN_MS (364 * 86400000LL)
 
 /* A file beside the entries, whose only line is the SANDBOX_ORIGIN. */
 #define HOME_ORIGIN_FILE ".origin"
-/* A directory beside the entries. It has a fact for each entry whose user has files on any node,
- * with the entry's name. The value is "REMOVAL RANK NODE", for the node with the original. */
+/* A fact of the directory itself: the random ID of its disk, as 16 hexadecimal digits. */
+#define HOME_DISK_FACT ".disk"
+/* A directory beside the entries. It has a fact for each entry for which a search has found files
+ * on any node, with the entry's name. The value is "REMOVAL RANK NODE", for the node with the
+ * original. */
 #define HOME_CLAIMS_DIRECTORY ".claims"
 
 enum {
@@ -61,6 +71,9 @@ struct home_claim {
 void home_owner_encode(const uint8_t digest[HOME_OWNER_SIZE / 2], bool is_principal,
                        char ret[HOME_OWNER_SIZE]);
 
+/* Return whether such an ID is that of a principal. */
+bool home_owner_is_user(const char *owner);
+
 /* Read a fact of the entry or directory at a path. Returns 0, or an errno value and "". */
 int home_fact_read(const char *entry, const char *name, char ret[HOME_FACT_SIZE]);
 /* Write a fact unless it exists. Returns 0 in both cases, or an errno value. */
@@ -75,6 +88,10 @@ struct home_claim home_claim_decode(const char *value, int64_t removal_ms);
 /* Return whether the entry belongs to a principal, or may do so because that cannot be read. */
 bool home_entry_has_user(const char *entry);
 
+/* Store the entry's HOME_FACT_REMOVAL in *ret and return true. Without that fact, store the Unix
+ * time of its creation. That is INT64_MAX if it cannot be read. */
+bool home_entry_read_removal(const char *entry, int64_t *ret);
+
 /* Return whether the entry was created before its user's removal at the Unix time removal_ms.
  * Returns false if that is 0, and on any error. */
 bool home_entry_predates(const char *entry, int64_t removal_ms);
@@ -82,6 +99,9 @@ bool home_entry_predates(const char *entry, int64_t removal_ms);
 /* Return the entry's HOME_FACT_REMOVAL if it is less than HOME_REMOVAL_KNOWN_MS old, or else 0. If
  * the cluster does not know of that removal, it does not know the entry's user either. */
 int64_t home_entry_recent_removal(const char *entry);
+
+/* Return whether the entry has the HOME_TEMPORARY_MARKER. */
+bool home_entry_is_temporary(const char *entry);
 
 /* Return whether no process may start in the entry, because its owner is over the disk quota. */
 bool home_entry_is_over_quota(const char *entry);
@@ -103,8 +123,18 @@ int home_entry_rank(const char *entry, int64_t *ret);
  * in which a server has only created its files.
  *
  * Such ranks follow those by time, so an earlier choice holds. A node of 0.11.0 would therefore
- * always win: call this only once there can be none. Returns 0 or an errno value. */
-int home_entry_rank_by_size(const char *entry);
+ * always win: call this only once there can be none. With is_forced, it applies to any entry.
+ * Returns 0 or an errno value. */
+int home_entry_rank_by_size(const char *entry, bool is_forced);
+
+/* Replace the rank of an entry that has just been unpacked. Returns 0 or an errno value. */
+int home_entry_set_rank(const char *entry, int64_t rank);
+
+/* Return the total size of a user's files in the entry, or of some of them if there are many. */
+int64_t home_entry_measure(const char *entry);
+
+/* Return whether a path, relative to "home", is that of a cache. */
+bool home_path_is_cache(const char *path);
 
 /* Delete the contents of "tmp" and of the caches in "home", as far as possible. */
 void home_entry_clear_caches(const char *entry);
@@ -116,6 +146,9 @@ int home_entry_discard(const char *entry, char ret[PATH_MAX]);
 /* Give the entry a name that begins with HOME_WITHHELD_PREFIX. No new process can use it then, but
  * its files are kept. Returns 0 or an errno value. */
 int home_entry_withhold(const char *entry);
+
+/* Likewise with HOME_SET_ASIDE_PREFIX, and write its path to ret. */
+int home_entry_set_aside(const char *entry, char ret[PATH_MAX]);
 
 /* Delete a whole entry. Returns 0 or an errno value; the facts remain if any files do. */
 int home_entry_delete(const char *entry);

@@ -13,6 +13,7 @@
 #include "upstream/sandbox/host_network.h"
 #include "upstream/sandbox/internal.h"
 #include "upstream/sandbox/package_home.h"
+#include "upstream/sandbox/packer.h"
 #include "upstream/sandbox/policy.h"
 #include "upstream/sandbox/supervisor.h"
 
@@ -151,12 +152,17 @@ static void find_untrusted_paths(struct ruleset *r, const struct sandbox_policy 
 	add_write_paths(r, policy, SANDBOX_WRITE, &r->writable);
 }
 
-static void hide_foreign_paths(struct ruleset *r, const struct sandbox_policy *policy)
+static void exclude_private_paths(struct ruleset *r, const struct sandbox_policy *policy)
 {
-	const struct string_list paths = policy_values(policy, SANDBOX_FOREIGN);
+	const struct string_list foreign = policy_values(policy, SANDBOX_FOREIGN);
 
-	for (size_t i = 0; i < paths.n; i++)
-		installation_hide_foreign(r, paths.items[i]);
+	ruleset_exclude(r, &r->secret, policy->homes);
+	exclude_all(r, &r->secret, policy, SANDBOX_PROTECT);
+	exclude_all(r, &r->pinned, policy, SANDBOX_PIN);
+	if (getenv("HOME") != NULL)
+		ruleset_exclude(r, &r->hidden, getenv("HOME"));
+	for (size_t i = 0; i < foreign.n; i++)
+		installation_hide_foreign(r, foreign.items[i]);
 }
 
 static struct destinations *read_destinations(const struct sandbox_policy *policy)
@@ -363,12 +369,7 @@ static void set_java_directories(struct string_list *env, const char *command)
 	set_default(&env, "HOME", dirs.home);
 	set_default(&env, "TMPDIR", dirs.tmp_alias);
 	set_java_directories(&env, argv[0]);
-	ruleset_exclude(r, &r->secret, policy->homes);
-	exclude_all(r, &r->secret, policy, SANDBOX_PROTECT);
-	exclude_all(r, &r->pinned, policy, SANDBOX_PIN);
-	if (getenv("HOME") != NULL)
-		ruleset_exclude(r, &r->hidden, getenv("HOME"));
-	hide_foreign_paths(r, policy);
+	exclude_private_paths(r, policy);
 	installation_hide_system_secrets(r);
 	string_list_add(&r->writable, dirs.home);
 	string_list_add(&r->writable, dirs.tmp);
@@ -394,6 +395,15 @@ static void set_java_directories(struct string_list *env, const char *command)
 	execute(program, argv, env.items, policy->memory_max);
 }
 
+[[noreturn]] static void launch_packer(struct ruleset *r, const struct sandbox_policy *policy)
+{
+	exclude_hung_paths(r, policy);
+	fail_if_needed_path_hangs(policy);
+	find_untrusted_paths(r, policy);
+	exclude_private_paths(r, policy);
+	packer_main(r, policy->homes);
+}
+
 void sandbox_launcher_main(char **argv)
 {
 	struct sandbox_policy policy;
@@ -412,6 +422,8 @@ void sandbox_launcher_main(char **argv)
 	ruleset_open(&r, policy.abi);
 	if (argv[1] != NULL)
 		launch(&r, &policy, argv + 1);
+	if (policy_values(&policy, SANDBOX_PACKER).n > 0)
+		launch_packer(&r, &policy);
 	home_sweep(&r, &policy);
 	_exit(0);
 }

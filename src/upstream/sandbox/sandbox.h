@@ -95,6 +95,7 @@ enum sandbox_item {
 	 * is an installer and can write it. */
 	SANDBOX_PACKAGE = 'k',
 	SANDBOX_PACKAGE_EXECUTABLE = 'K',
+	SANDBOX_PACKER = 'z', /* optional, with any value: there is no command; see packer.h */
 };
 
 /* Return the Landlock ABI version that this process can use, but at most limit. Returns 0 if the
@@ -112,8 +113,9 @@ void sandbox_discard(const char *homes, const char *path);
 
 /* Run as the launcher: apply the policy in the environment, and execute argv[1] with the arguments
  * that follow. On failure, writes the cause to stderr and exits with a code from refusal.h. Without
- * argv[1], deletes what has expired in SANDBOX_HOMES, and the entries of removed users. It reads
- * those from stdin, as lines with a SANDBOX_OWNER_ID, a space and a SANDBOX_REMOVAL. */
+ * argv[1] or SANDBOX_PACKER, deletes what has expired in SANDBOX_HOMES, and the entries of removed
+ * users. It reads those from stdin, as lines with a SANDBOX_OWNER_ID, a space and a
+ * SANDBOX_REMOVAL. */
 [[noreturn]] void sandbox_launcher_main(char **argv);
 
 #endif

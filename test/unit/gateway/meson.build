@@ -28,7 +28,8 @@ foreach name, directory : {'access_rules': 'access', 'change_queue': 'catalog', 
   'eviction': 'call',
   'forwarded': 'call', 'journal': 'call', 'quorum_errors': 'call', 'quota': 'limits', 'retention': 'core', 'session': 'core',
   'auth_check': 'auth', 'authzen': 'call', 'journal_faults': 'call', 'sealed_messages': 'core', 'tool_check': 'access',
-  'policy_hook': 'call', 'backlog': 'call', 'selection_cache': 'access', 'home_choice': 'placement', 'listener': 'transport'}
+  'policy_hook': 'call', 'backlog': 'call', 'selection_cache': 'access', 'home_choice': 'placement',
+  'copies': 'placement', 'home_rules': 'placement', 'listener': 'transport'}
   exe = executable('test_' + name, directory / 'test_' + name + '.c',
     dependencies: [gateway_dep, cmocka_dep], include_directories: [src_inc, test_inc],
     link_args: gateway_test_args.get(name, []))

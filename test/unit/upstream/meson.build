@@ -17,3 +17,12 @@ test('home_entry', executable('test_home_entry', 'sandbox/test_home_entry.c',
 test('deletion', executable('test_deletion', 'sandbox/test_deletion.c', dependencies: [sandbox_dep, cmocka_dep],
   include_directories: [src_inc, test_inc], link_args: '-Wl,--wrap=unlinkat'),
   suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
+# The sandbox lets tar read only the system's libraries, which need not include a sanitizer's.
+nosy_tar = executable('nosy_tar', 'nosy_tar.c', override_options: ['b_sanitize=none', 'b_coverage=false'])
+packs_exe = executable('test_packs', 'test_packs.c', dependencies: [upstream_dep, cmocka_dep],
+  include_directories: [src_inc, test_inc], link_args: '-Wl,--wrap=statfs64')
+foreach name, env : {'packs': ['TEST_TAR=/bin/tar', 'TEST_ABI=99'],
+  'packs_with_busybox': ['TEST_TAR=/bin/busybox', 'TEST_ABI=2']}
+  test(name, packs_exe, suite: ['unit', 'upstream'], protocol: 'tap', depends: nosy_tar, timeout: 120,
+    env: env + ['CMOCKA_MESSAGE_OUTPUT=TAP', 'NOSY_TAR=' + nosy_tar.full_path()])
+endforeach

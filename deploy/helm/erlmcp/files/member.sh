@@ -1,16 +1,21 @@
 #!/bin/sh
 # Runs a member and keeps the Raft membership equal to the StatefulSet's pods: member.sh run|stop
-# `member.sh restore <FILE` prepares an empty pod 0 to start from a backup.
+# `member.sh restore <FILE` prepares an empty pod 0 to start from a backup. Before that,
+# `member.sh files <ARCHIVE` gives each empty pod the users' files from `backup.sh files`.
 #
 # Pods 0 to 2 bootstrap the cluster and are permanent members. A pod cannot tell a restart from a
 # scale-down, so every additional pod leaves the cluster when it stops and joins when it starts.
+# Meanwhile it is only away, and keeps its users' files. Before a scale-down, the Job in
+# hand-over.yaml or scale.sh moves those to the other pods.
 set -u
 
 PERMANENT_MEMBERS=3
 MEMBERS_MAX=9
+EXIT_USAGE=64
 EXIT_REMOVED=77
 STOPPING=/tmp/erlmcp-stopping
 RESTORED=$ERLMCP_DATA_DIR.restored
+RESTORED_FILES=$ERLMCP_DATA_DIR.files
 
 is_permanent() { # pod name
 	[ "${1##*-}" -lt "$PERMANENT_MEMBERS" ]
@@ -40,6 +45,12 @@ pod_is_gone() { # host name
 	esac
 }
 
+# A pod of an earlier release gets this script too, and does not know the option.
+leave_temporarily() { # [node]
+	erlmcp-admin cluster leave --temporary "$@" && return
+	[ $? = "$EXIT_USAGE" ] && erlmcp-admin cluster leave "$@"
+}
+
 # Remove additional members whose pods were deleted without running `stop`, for example because they
 # had crashed. Otherwise, they would count toward the quorum forever.
 remove_deleted_members() {
@@ -47,7 +58,7 @@ remove_deleted_members() {
 		for node in $(disconnected_members 2>/dev/null); do
 			host=${node#*@}
 			if is_additional_pod "$host" && pod_is_gone "$host"; then
-				erlmcp-admin cluster leave "$node" >&2
+				leave_temporarily "$node" >&2
 			fi
 		done
 	done
@@ -83,21 +94,40 @@ refuse_restore() { # cause
 	exit 1
 }
 
+require_empty_pod() {
+	! has_data || refuse_restore "this pod belongs to a cluster"
+	[ "${ERLMCP_JOIN-}" = voter ] || refuse_restore "the Helm value awaitRestore is not set"
+}
+
+# Pod 0 keeps the archive's contents for `restore`. Another pod takes the homes that it had.
+receive_files() {
+	trap 'cat >/dev/null' EXIT
+	require_empty_pod
+	rm -rf "$RESTORED_FILES" "$RESTORED_FILES.part"
+	mkdir -m 700 "$RESTORED_FILES.part" && tar -C "$RESTORED_FILES.part" -xf - &&
+		mv "$RESTORED_FILES.part" "$RESTORED_FILES" || exit 1
+	[ "${POD_NAME##*-}" != 0 ] || return 0
+	set -- "$RESTORED_FILES"/*.backup # a second one is newer, and only shows later removals
+	ERLMCP_DATA_DIR=$RESTORED_FILES/data erlmcp-admin restore "$1" --packs-only || exit 1
+	rm -rf "$RESTORED_FILES"
+}
+
 # The running node has locked its data directory, so restore into another one for the next start.
 restore() {
 	# `kubectl exec -i` can hang or lose the exit code unless the command reads all of its input.
 	trap 'cat >/dev/null' EXIT
 	[ "${POD_NAME##*-}" = 0 ] || refuse_restore "only pod 0 can restore"
-	! has_data || refuse_restore "this pod belongs to a cluster"
-	[ "${ERLMCP_JOIN-}" = voter ] || refuse_restore "the Helm value awaitRestore is not set"
+	require_empty_pod
 	member=$(members_from 1 | head -n 1)
 	[ -z "$member" ] || refuse_restore "$member belongs to a cluster"
 	rm -rf "$RESTORED" "$RESTORED.part"
-	output=$(ERLMCP_DATA_DIR=$RESTORED.part erlmcp-admin restore -) &&
+	[ ! -d "$RESTORED_FILES" ] || set -- --packs "$RESTORED_FILES"
+	output=$(ERLMCP_DATA_DIR=$RESTORED.part erlmcp-admin restore - "$@") &&
 		mv "$RESTORED.part" "$RESTORED" && sync "${RESTORED%/*}" || exit 1
+	rm -rf "$RESTORED_FILES"
 	# The rest of the output is advice for hosts.
 	echo "$output" | sed '/^restored:/q'
-	echo "Delete the pod $POD_NAME to start this cluster. The other pods then join it."
+	echo "Delete the members' pods to start this cluster."
 }
 
 # The restored directory is moved, so it is used at most once, and never in place of a member's data.
@@ -140,7 +170,7 @@ leave_cluster() {
 	sleep 5
 	erlmcp-admin drain
 	# The cluster rejects the change while another member is leaving.
-	timeout 25 sh -c 'until erlmcp-admin cluster leave; do sleep 1; done'
+	timeout 25 sh "$0" leave
 }
 
 case $1 in
@@ -158,7 +188,9 @@ run)
 	fi
 	run_additional_member
 	;;
+files) receive_files ;;
 restore) restore ;;
+leave) until leave_temporarily; do sleep 1; done ;;
 stop)
 	if is_permanent "$POD_NAME"; then
 		erlmcp-admin may-stop --wait 30

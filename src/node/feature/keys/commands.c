@@ -14,6 +14,7 @@
 #include "node/cli/status.h"
 #include "node/cli/survey.h"
 #include "node/cli/text_table.h"
+#include "node/feature/homes/listing.h"
 #include "node/feature/keys/directory.h"
 
 enum {
@@ -301,6 +302,24 @@ static int add_local_groups(struct cli *c, json_t *user)
 	return code;
 }
 
+/* Add the user's homes to the description. If they cannot be listed, the cause has been printed,
+ * and the rest is still valid. */
+static void add_homes(struct cli *c, json_t *user)
+{
+	json_t *homes;
+
+	if (homes_list(c, json_get_str(user, "user"), &homes) == CLI_OK)
+		(void)json_object_set_new(user, "homes", homes);
+}
+
+static void print_homes(const json_t *homes)
+{
+	if (homes != NULL)
+		(void)printf("\nHomes:%s\n", json_array_size(homes) == 0 ? " none" : "");
+	if (json_array_size(homes) > 0)
+		homes_print(homes);
+}
+
 /* Store a new description of a user in *ret, even if it is incomplete. Returns an exit code. */
 static int fetch_user(struct cli *c, const char *name, json_t **ret)
 {
@@ -312,6 +331,8 @@ static int fetch_user(struct cli *c, const char *name, json_t **ret)
 	/* A node without HTTP reads no rules. */
 	if (*ret != NULL && c->config.values.http_port != 0)
 		code = add_local_groups(c, *ret);
+	if (*ret != NULL)
+		add_homes(c, *ret);
 	config_close(&c->config);
 	return code;
 }
@@ -347,9 +368,50 @@ static int user_show_command(struct cli *c)
 		print_section("Clients", clients, json_object_get(user, "clients"));
 		print_section("Connections", upstreams, json_object_get(user, "connections"));
 		print_section("Personal tokens", upstreams, json_object_get(user, "secrets"));
+		print_homes(json_object_get(user, "homes"));
 		print_revocations(user);
 	}
 	return code;
+}
+
+/* The stamp of scripts/scheduled-backup.sh has the number of backups that are kept, and the seconds
+ * between the last two. Returns for how long a backup is kept, or 0 if that is unknown. */
+static double find_retention_ms(struct cli *c)
+{
+	char path[PATH_MAX];
+	char line[64] = "";
+	char *rest;
+	FILE *stamp = NULL;
+	double kept;
+
+	if (cli_load_config(c, CLI_LOAD_CONNECT) == CLI_OK) {
+		(void)snprintf(path, sizeof path, "%s/last-backup", c->config.values.data_dir);
+		stamp = fopen(path, "re");
+	}
+	config_close(&c->config);
+	if (stamp == NULL)
+		return 0;
+	if (fgets(line, sizeof line, stamp) == NULL)
+		line[0] = '\0';
+	(void)fclose(stamp);
+	kept = (double)strtol(line, &rest, 10);
+	return kept * (double)strtol(rest, NULL, 10) * 1000;
+}
+
+static void print_retention(struct cli *c)
+{
+	const double retention_ms = find_retention_ms(c);
+	char duration[32];
+
+	(void)printf("Their homes and the copies of those are deleted on all members.\n");
+	if (retention_ms > 0)
+		(void)printf("Scheduled backups keep the files for about %s.\n",
+		             format_duration_ms(retention_ms, duration, sizeof duration));
+	else
+		(void)printf(
+		    "Scheduled backups keep the files until they expire, by default for 48 "
+		    "hours.\n");
+	(void)printf("Other backups keep them until you delete those.\n");
 }
 
 /* The nodes revoke connections in the background, so wait for their first attempt. */
@@ -359,6 +421,8 @@ static int user_remove_command(struct cli *c)
 	json_auto_t *user = NULL;
 	bool pending = true;
 
+	if (code == CLI_OK)
+		print_retention(c);
 	for (int ms = 100; code == CLI_OK && pending && ms <= REVOCATION_POLL_MAX_MS; ms *= 2) {
 		(void)poll(NULL, 0, ms);
 		json_decref(user);
@@ -469,7 +533,7 @@ const struct cli_command key_commands[] = {
     {.name = "user show",
      .group = CLI_GROUP_USERS,
      .args = "NAME [--json]",
-     .summary = "List a user's groups, keys, clients and connections",
+     .summary = "List a user's groups, keys, connections and homes",
      .example = "alice",
      .min_args = 1,
      .max_args = 1,

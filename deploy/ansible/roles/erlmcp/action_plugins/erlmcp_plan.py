@@ -127,7 +127,8 @@ class ActionModule(ActionBase):
         unlisted = members.find_unlisted(self.nodes, self.names)
         for name in unlisted:
             self.notices.append(
-                f"{name} is a member, but not in the inventory. To remove it, run `erlmcp-admin cluster leave {name}`."
+                f"{name} is a member, but not in the inventory. To remove it, run `erlmcp-admin cluster leave {name}`. "
+                "Keep its node running until then, so that it can hand over its users' files."
             )
         self.unreachable = sorted({*nodes_down, *balancers_down})
         self.missing_nodes = nodes_down + unlisted

@@ -1,7 +1,9 @@
 - name: Show how to restore
   ansible.builtin.debug:
     msg: >-
-      Run `sudo erlmcp-admin restore - <FILE` on one host, `sudo systemctl start erlmcp` on all, and
+      Copy the backups of all hosts to one, and run `sudo erlmcp-admin restore FILE` there, with
+      `--packs DIRECTORY` for each host's backups. Do the same on the others, adding `--packs-only`.
+      Then run `sudo systemctl start erlmcp` on all, and
       `sudo erlmcp-admin key reinstate`. Repeat any later blocks, and then run the playbook without
       erlmcp_await_restore, which lets clients in (doc/operations/backups.md).
   run_once: true

@@ -381,7 +381,7 @@ groups:
           severity: warning
         annotations:
           summary: "A host has no recent backup"
-          description: "{{ $labels.instance }} has saved no backup in the last three hours. `journalctl -u erlmcp-backup` shows the cause."
+          description: "{{ $labels.instance }} has saved no complete backup in the last three hours. `journalctl -u erlmcp-backup` shows the cause."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#failing-backups
           escalation: on-call engineer
       - alert: ErlmcpSlowDisk
@@ -517,6 +517,16 @@ groups:
           description: "Clients of {{ $labels.job }} cannot log in or refresh, and lose access within an hour. `erlmcp-admin doctor` shows the cause."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#sign-in-failures
           escalation: administrator of the identity provider, 15 minutes
+      - alert: ErlmcpHomesFull
+        expr: max by (job) (erlmcp_alarm_active{alarm="homes_full"} == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The table of homes is full"
+          description: "New homes of {{ $labels.job }} get no copy. Remove users who have left, or clear homes."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
+          escalation: next working day
       - alert: ErlmcpNameConflict
         expr: max by (job) (erlmcp_alarm_active{alarm="name_conflict"} == 1)
         for: 5m

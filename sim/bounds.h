@@ -1,6 +1,6 @@
 /* Limits and timing constants of the simulator. */
-#ifndef SIM_LIMITS_H
-#define SIM_LIMITS_H
+#ifndef SIM_BOUNDS_H
+#define SIM_BOUNDS_H
 
 enum {
 	SIM_VOTERS_MAX = 9,         /* largest supported cluster */
