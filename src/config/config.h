@@ -60,7 +60,7 @@ struct node_config {
 	uint32_t http_max_connections;            /* limit on non-evictable requests and streams */
 	char http_tls_cert_file[CONFIG_PATH_MAX]; /* "" for plain HTTP */
 	char http_tls_key_file[CONFIG_PATH_MAX];
-	char dist_tls_cert_file[CONFIG_PATH_MAX]; /* "" for unencrypted distribution */
+	char dist_tls_cert_file[CONFIG_PATH_MAX]; /* "" if links use the cookie instead */
 	char dist_tls_key_file[CONFIG_PATH_MAX];
 	char dist_tls_ca_file[CONFIG_PATH_MAX];
 	char public_cert_file[CONFIG_PATH_MAX]; /* the load balancer's certificate, or "" */

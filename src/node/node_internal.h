@@ -186,6 +186,9 @@ void node_build_report(void *arg, struct member_report *ret);
 /* Open the Erlang distribution network and forward its events to the replica core. On failure, logs
  * the error and returns false. */
 bool node_open_net(struct node *n);
+/* Return true once every member is known to support encrypted links, so that none may use plain
+ * text with another host. */
+bool node_requires_encryption(const struct node *n);
 
 /* Begin a graceful shutdown that ends with exit_code, and log the reason. With EXIT_STOPPED, the
  * node first drains for up to drain_timeout. A second call skips the wait. */

@@ -55,6 +55,17 @@ static bool on_member_stalled(void *arg, const char *peer)
 	return core_state(n->core) != CLUSTER_SERVING && core_state(n->core) != CLUSTER_DEGRADED;
 }
 
+bool node_requires_encryption(const struct node *n)
+{
+	return core_seen_state_version(n->core) >= STATE_VERSION_0_12;
+}
+
+/* Other peers may be Erlang nodes, which cannot encrypt without certificates. */
+static bool requires_encryption(void *arg, bool is_member)
+{
+	return is_member && node_requires_encryption(arg);
+}
+
 static void on_message(void *arg, const char *peer, uint64_t epoch, const uint8_t *bytes,
                        size_t len)
 {
@@ -143,6 +154,7 @@ bool node_open_net(struct node *n)
 	    .on_mtu_blackhole = path_watch_on_loss,
 	    .on_member_rejected = on_link_rejected,
 	    .on_member_stalled = on_member_stalled,
+	    .requires_encryption = requires_encryption,
 	    .on_connect_status = node_on_peer_unreachable,
 	    .on_listener_moved = on_listener_moved,
 	};

@@ -30,6 +30,8 @@ static void feed_packets(struct handshake *h, const uint8_t *data, size_t size, 
 			enum handshake_decision decision =
 			    len % 2 ? HANDSHAKE_OK : HANDSHAKE_ALREADY_CONNECTED;
 
+			if (h->is_tls_offered)
+				decision = HANDSHAKE_START_TLS;
 			if (handshake_decide(h, decision, h->self, "given@host", out) != ST_OK)
 				return;
 		}
@@ -42,7 +44,8 @@ static void run_handshake(const char *peer, const uint8_t *data, size_t size)
 	                                 .cookie = "a secret that no input knows",
 	                                 .peer = peer,
 	                                 .creation = 5,
-	                                 .challenge = 0x12345678};
+	                                 .challenge = 0x12345678,
+	                                 .offers_tls = true};
 	struct handshake h;
 	struct buf out;
 

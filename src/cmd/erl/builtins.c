@@ -264,8 +264,11 @@ enum host_call_result erl_host_call(void *arg, uint32_t call, const char *module
 
 enum status erl_host_open(struct erl_host *h, char *error, size_t error_cap)
 {
-	const struct dist_client_config config = {
-	    h->name, strpbrk(h->name, ".:") == NULL, h->cookie, h->epmd_port, h->tls, 0, NULL};
+	const struct dist_client_config config = {.name = h->name,
+	                                          .short_names = strpbrk(h->name, ".:") == NULL,
+	                                          .cookie = h->cookie,
+	                                          .epmd_port = h->epmd_port,
+	                                          .tls = h->tls};
 
 	if (!h->distributed)
 		return ST_OK;

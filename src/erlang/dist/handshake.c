@@ -16,20 +16,26 @@
 
 enum { DIGEST_LEN = 16 };
 
+#define TLS_OFFER  "erlmcp-tls" /* follows the initiator's name */
+#define TLS_STATUS "tls"
+
 #define BIT(n) (1U << (n))
 
 static const unsigned allowed_transitions[HANDSHAKE_STATE_COUNT] = {
     [HANDSHAKE_WAIT_NAME] = BIT(HANDSHAKE_WAIT_DECISION) | BIT(HANDSHAKE_FAILED),
     [HANDSHAKE_WAIT_DECISION] = BIT(HANDSHAKE_WAIT_ALIVE_REPLY) | BIT(HANDSHAKE_WAIT_COMPLEMENT) |
-                                BIT(HANDSHAKE_WAIT_REPLY) | BIT(HANDSHAKE_FAILED),
+                                BIT(HANDSHAKE_WAIT_REPLY) | BIT(HANDSHAKE_WAIT_TLS) |
+                                BIT(HANDSHAKE_FAILED),
     [HANDSHAKE_WAIT_ALIVE_REPLY] =
         BIT(HANDSHAKE_WAIT_COMPLEMENT) | BIT(HANDSHAKE_WAIT_REPLY) | BIT(HANDSHAKE_FAILED),
     [HANDSHAKE_WAIT_COMPLEMENT] = BIT(HANDSHAKE_WAIT_REPLY) | BIT(HANDSHAKE_FAILED),
     [HANDSHAKE_WAIT_REPLY] = BIT(HANDSHAKE_VERIFIED) | BIT(HANDSHAKE_FAILED),
     [HANDSHAKE_VERIFIED] = BIT(HANDSHAKE_DONE) | BIT(HANDSHAKE_FAILED),
-    [HANDSHAKE_WAIT_STATUS] = BIT(HANDSHAKE_WAIT_CHALLENGE) | BIT(HANDSHAKE_FAILED),
+    [HANDSHAKE_WAIT_STATUS] =
+        BIT(HANDSHAKE_WAIT_CHALLENGE) | BIT(HANDSHAKE_WAIT_TLS) | BIT(HANDSHAKE_FAILED),
     [HANDSHAKE_WAIT_CHALLENGE] = BIT(HANDSHAKE_WAIT_ACK) | BIT(HANDSHAKE_FAILED),
     [HANDSHAKE_WAIT_ACK] = BIT(HANDSHAKE_DONE) | BIT(HANDSHAKE_FAILED),
+    [HANDSHAKE_WAIT_TLS] = BIT(HANDSHAKE_FAILED),
     [HANDSHAKE_DONE] = 0,
     [HANDSHAKE_FAILED] = 0,
 };
@@ -144,6 +150,9 @@ void handshake_connect(struct handshake *h, const struct handshake_params *param
 	buf_u64(out, DIST_FLAGS_SELF);
 	buf_u32(out, h->creation);
 	buf_text16(out, h->self);
+	h->is_tls_offered = params->offers_tls;
+	if (h->is_tls_offered)
+		buf_bytes(out, TLS_OFFER, strlen(TLS_OFFER));
 	packet_end(out, begin);
 }
 
@@ -185,12 +194,18 @@ static enum status read_v5_name(struct handshake *h, struct cursor *c)
 	return ST_OK;
 }
 
+static bool remaining_equals(const struct cursor *c, const char *text)
+{
+	return c->left == strlen(text) && memcmp(c->at, text, c->left) == 0;
+}
+
 static enum status read_v6_name(struct handshake *h, struct cursor *c)
 {
 	/* "Any extra data after the node name must be ignored." */
 	if (cursor_u64(c, &h->peer_flags) != ST_OK || cursor_u32(c, &h->peer_creation) != ST_OK ||
 	    cursor_text16(c, h->peer, sizeof h->peer) != ST_OK)
 		return ST_MALFORMED;
+	h->is_tls_offered = remaining_equals(c, TLS_OFFER);
 	return ST_OK;
 }
 
@@ -270,6 +285,10 @@ enum status handshake_decide(struct handshake *h, enum handshake_decision decisi
 		write_status(out, "alive");
 		handshake_transition(h, HANDSHAKE_WAIT_ALIVE_REPLY);
 		return ST_OK;
+	case HANDSHAKE_START_TLS:
+		write_status(out, TLS_STATUS);
+		handshake_transition(h, HANDSHAKE_WAIT_TLS);
+		return ST_OK;
 	case HANDSHAKE_NOK:
 		write_status(out, "nok");
 		return decline_handshake(h, ST_EXISTS,
@@ -279,11 +298,6 @@ enum status handshake_decide(struct handshake *h, enum handshake_decision decisi
 	}
 	write_status(out, "not_allowed");
 	return decline_handshake(h, ST_REFUSED, "not allowed");
-}
-
-static bool remaining_equals(const struct cursor *c, const char *text)
-{
-	return c->left == strlen(text) && memcmp(c->at, text, c->left) == 0;
 }
 
 /* Handle the peer's reply to the "alive" status. "true" means that it has lost the old connection
@@ -311,6 +325,12 @@ static enum status read_complement(struct handshake *h, struct cursor *c, uint8_
 	return ST_OK;
 }
 
+static enum status fail_for_cookie(struct handshake *h)
+{
+	h->refusal = REFUSAL_WRONG_COOKIE;
+	return fail_handshake(h, ST_REFUSED, "wrong cookie");
+}
+
 /* Verify the peer's digest of our challenge, using a constant-time comparison. */
 static enum status check_digest(struct handshake *h, const uint8_t *peer_digest)
 {
@@ -329,8 +349,7 @@ static enum status check_digest(struct handshake *h, const uint8_t *peer_digest)
 			return ST_OK;
 		}
 	}
-	h->refusal = REFUSAL_WRONG_COOKIE;
-	return fail_handshake(h, ST_REFUSED, "wrong cookie");
+	return fail_for_cookie(h);
 }
 
 static enum status write_digest(struct handshake *h, struct buf *out)
@@ -394,6 +413,10 @@ static enum status read_status(struct handshake *h, struct cursor *c, uint8_t ta
 		                         "simultaneous connect: using the other connection");
 	if (remaining_equals(c, "not_allowed"))
 		return fail_handshake(h, ST_REFUSED, "peer does not allow this node to connect");
+	if (h->is_tls_offered && remaining_equals(c, TLS_STATUS)) {
+		handshake_transition(h, HANDSHAKE_WAIT_TLS);
+		return ST_OK;
+	}
 	if (remaining_equals(c, "alive"))
 		write_status(out, "true");
 	else if (remaining_equals(c, "ok_simultaneous"))
@@ -436,7 +459,7 @@ static enum status read_challenge(struct handshake *h, struct cursor *c, uint8_t
 	return ST_OK;
 }
 
-static enum status read_rejection(struct handshake *h, const struct cursor *c)
+static enum status fail_for_refusal(struct handshake *h, enum node_refusal refusal)
 {
 	static const char *const texts[REFUSAL_COUNT] = {
 	    [REFUSAL_NONE] = "peer rejected this node",
@@ -445,8 +468,17 @@ static enum status read_rejection(struct handshake *h, const struct cursor *c)
 	        "peer rejected this node: duplicate node name, already in use",
 	};
 
-	h->refusal = refusal_from_string(c->at, c->left);
-	return fail_handshake(h, ST_REFUSED, texts[h->refusal]);
+	h->refusal = refusal;
+	return fail_handshake(h, ST_REFUSED, texts[refusal]);
+}
+
+void handshake_reject_cookie(struct handshake *h, bool is_initiator)
+{
+	assert(h->state == HANDSHAKE_WAIT_TLS);
+	if (is_initiator)
+		(void)fail_for_refusal(h, REFUSAL_WRONG_COOKIE);
+	else
+		(void)fail_for_cookie(h);
 }
 
 static enum status read_ack(struct handshake *h, struct cursor *c, uint8_t tag)
@@ -455,7 +487,7 @@ static enum status read_ack(struct handshake *h, struct cursor *c, uint8_t tag)
 	enum status st;
 
 	if (tag == 's')
-		return read_rejection(h, c);
+		return fail_for_refusal(h, refusal_from_string(c->at, c->left));
 	if (tag != 'a' || cursor_bytes(c, DIGEST_LEN, &digest) != ST_OK || c->left != 0)
 		return fail_handshake(h, ST_MALFORMED, "malformed handshake: digest expected");
 	st = check_digest(h, digest);
@@ -491,6 +523,7 @@ enum status handshake_process_packet(struct handshake *h, const uint8_t *bytes, 
 		return read_ack(h, &c, tag);
 	case HANDSHAKE_WAIT_DECISION:
 	case HANDSHAKE_VERIFIED:
+	case HANDSHAKE_WAIT_TLS:
 	case HANDSHAKE_DONE:
 	case HANDSHAKE_FAILED:
 	case HANDSHAKE_STATE_COUNT:

@@ -16,6 +16,10 @@
  * Erlang/OTP closes the connection silently. erlmcp first sends the reason, so that the rejected
  * node can report it; an Erlang node treats that packet as a failed handshake too.
  *
+ * erlmcp can offer TLS in a few bytes after the name, which the protocol tells others to ignore. An
+ * acceptor that agrees sends the status "tls". Both sides then stop in HANDSHAKE_WAIT_TLS, and the
+ * caller begins a new handshake inside TLS.
+ *
  * The caller decides which peers to accept. After reading the name, the handshake pauses in
  * HANDSHAKE_WAIT_DECISION until handshake_decide() is called. After verifying the digest, it pauses
  * in HANDSHAKE_VERIFIED until handshake_confirm() is called. */
@@ -82,6 +86,7 @@ enum handshake_state {
 	HANDSHAKE_WAIT_STATUS,      /* initiator: waiting for the peer's status */
 	HANDSHAKE_WAIT_CHALLENGE,   /* initiator: waiting for the peer's challenge */
 	HANDSHAKE_WAIT_ACK,         /* initiator: waiting for the peer's digest */
+	HANDSHAKE_WAIT_TLS,         /* both sides have agreed to start again inside TLS */
 	HANDSHAKE_DONE,             /* both sides are authenticated */
 	HANDSHAKE_FAILED,
 	HANDSHAKE_STATE_COUNT,
@@ -94,6 +99,7 @@ enum handshake_decision {
 	HANDSHAKE_NOK,             /* reject, because our own outgoing attempt continues */
 	HANDSHAKE_NOT_ALLOWED,
 	HANDSHAKE_ALREADY_CONNECTED, /* a connection to that node already exists */
+	HANDSHAKE_START_TLS,         /* accept the peer's offer */
 };
 
 /* Parameters for starting an Erlang distribution handshake. */
@@ -106,6 +112,7 @@ struct handshake_params {
 	/* When accepting: a cookie that the peer may prove instead. Borrowed; NULL or "" for none.
 	 */
 	const char *previous_cookie;
+	bool offers_tls; /* when connecting */
 };
 
 /* State of the Erlang distribution handshake on one connection. */
@@ -122,6 +129,7 @@ struct handshake {
 	uint32_t peer_creation;      /* creation number of the peer */
 	bool v5_name;                /* peer sent the version 5 name message */
 	bool name_requested;         /* peer requested a dynamic name (DFLAG_NAME_ME) */
+	bool is_tls_offered;         /* by the initiator, which may be this side */
 	bool simultaneous;           /* initiator: peer abandoned its own attempt for this one */
 	const char *error;           /* static error message, set on failure */
 	bool is_declined; /* it failed because another connection wins, or by the caller's decision
@@ -158,6 +166,9 @@ CHECKED enum status handshake_confirm(struct handshake *h, struct buf *out);
 /* Fail an incoming handshake because a running node already has the peer's name, and append the
  * duplicate_name status to out. Requires state HANDSHAKE_VERIFIED. */
 void handshake_reject_duplicate_name(struct handshake *h, struct buf *out);
+
+/* Fail a handshake in HANDSHAKE_WAIT_TLS, because TLS has found that the cookies differ. */
+void handshake_reject_cookie(struct handshake *h, bool is_initiator);
 
 /* Compute the handshake digest: the MD5 of the cookie followed by the challenge in decimal. Fails
  * with ST_NOMEM, or ST_UNSUPPORTED if MD5 is unavailable. */

@@ -30,11 +30,17 @@ struct dist_client {
 	bool is_closing;         /* net_close() has been called */
 	bool is_closed;
 
+	/* From dist_client_config. It is NULL once needs_encryption has its answer. */
+	bool (*requires_encryption)(const void *arg);
+	const void *arg;
+	bool needs_encryption;
+
 	/* See dist_client_limit_silence(). */
 	uv_timer_t watch;
 	unsigned silence_max_ms; /* 0 if there is no limit */
 	unsigned silence_ms;
 	uint64_t received; /* in bytes, when the watch last looked */
+	bool has_response; /* to any handshake so far */
 };
 
 /* Callers learn only that the node is unreachable, which says nothing about certificates. */
@@ -42,6 +48,16 @@ static void report_tls_failure(void *arg, const char *node, const char *address,
 {
 	(void)arg;
 	(void)fprintf(stderr, "Cannot connect to '%s' at %s: %s\n", node, address, reason);
+}
+
+static bool requires_encryption(void *arg, bool)
+{
+	struct dist_client *client = arg;
+
+	if (client->requires_encryption != NULL)
+		client->needs_encryption = client->requires_encryption(client->arg);
+	client->requires_encryption = NULL;
+	return client->needs_encryption;
 }
 
 static void closed_cb(void *arg)
@@ -78,6 +94,12 @@ static void watch_cb(uv_timer_t *timer)
 		net_ping(client->net, link.node, ignore_pong, NULL);
 		return;
 	}
+	/* Connecting takes seven round trips. Only the first response counts, because a handshake
+	 * that fails slowly is repeated until the limit. */
+	if (!client->has_response && net_has_input(client->net)) {
+		client->has_response = true;
+		client->silence_ms = 0;
+	}
 	client->silence_ms += WATCH_INTERVAL_MS;
 	if (client->silence_ms >= client->silence_max_ms)
 		close_net(client);
@@ -107,7 +129,9 @@ static enum status open_net(struct dist_client *client, const struct dist_client
                             char *errbuf, size_t errbuf_size)
 {
 	/* The client does not serve incoming calls; the remote caller times out. */
-	const struct net_ops ops = {.arg = client, .on_tls_failure = report_tls_failure};
+	const struct net_ops ops = {.arg = client,
+	                            .requires_encryption = requires_encryption,
+	                            .on_tls_failure = report_tls_failure};
 	struct net_config *net = xcalloc(1, sizeof *net);
 	const char *reason;
 	enum status st;
@@ -156,6 +180,8 @@ enum status dist_client_open(const struct dist_client_config *config, struct dis
 		(void)snprintf(errbuf, errbuf_size, "%s", status_text(ST_NOMEM));
 		return ST_NOMEM;
 	}
+	client->requires_encryption = config->requires_encryption;
+	client->arg = config->arg;
 	st = open_tls(client, &config->tls, errbuf, errbuf_size);
 	if (st == ST_OK)
 		st = open_net(client, config, errbuf, errbuf_size);

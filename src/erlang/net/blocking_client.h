@@ -22,11 +22,15 @@ struct dist_client_config {
 	bool short_names;
 	const char *cookie;
 	uint16_t epmd_port;
-	/* Paths that must outlive the client. TLS is off if cert is NULL or empty. Failed TLS
-	 * handshakes are reported on stderr. */
+	/* Paths that must outlive the client. There are none if cert is NULL or empty. Failed
+	 * TLS handshakes are reported on stderr. */
 	struct tls_files tls;
 	uint16_t node_port;          /* if epmd_port is 0: the port on which all nodes listen */
 	const char *previous_cookie; /* see net_config; may be NULL */
+	/* Return true if a node on another host that does not encrypt must be rejected. It may
+	 * block, and is called at most once. If it is NULL, such nodes are accepted. */
+	bool (*requires_encryption)(const void *arg);
+	const void *arg;
 };
 
 /* Create a blocking Erlang distribution client, to be released with dist_client_close(). On

@@ -153,11 +153,16 @@ static void conn_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret)
 	*ret = uv_buf_init(c->net->read_buffer, NET_READ_MAX);
 }
 
+static bool awaits_certificate(const struct net_conn *c)
+{
+	return c->outgoing && c->net->config.tls != NULL && secure_is_handshaking(c);
+}
+
 static const char *read_error_text(const struct net_conn *c, int n)
 {
 	if (c->state == CONN_UP)
 		return n == UV_EOF ? "connection closed by peer" : uv_strerror(n);
-	if (c->outgoing && secure_is_handshaking(c))
+	if (awaits_certificate(c))
 		return "TLS handshake failed: connection closed by peer. Check that it uses TLS "
 		       "too";
 	if (c->handshake.state == HANDSHAKE_WAIT_ACK)
@@ -172,7 +177,7 @@ void conn_on_read_error(struct net_conn *c, int error)
 
 	if (c->handshake.state == HANDSHAKE_WAIT_ACK && !conn_can_try_previous_cookie(c))
 		net_report_rejection(c->net, c->handshake.peer, c->address, reason);
-	else if (c->outgoing && secure_is_handshaking(c))
+	else if (awaits_certificate(c))
 		secure_report_failure(c, reason);
 	conn_close(c, reason);
 }
@@ -204,10 +209,7 @@ static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 	c->last_read_ms = net_now(c->net);
 	c->idle_expired = false;
 	c->stalled = false;
-	if (c->net->config.tls != NULL)
-		secure_read(c, bytes, (size_t)n);
-	else if (c->bytes_in > 0 || !secure_reject_unexpected(c, bytes))
-		conn_deliver(c, bytes, (size_t)n);
+	secure_read(c, bytes, (size_t)n);
 }
 
 enum status conn_resume_reading(struct net_conn *c)
@@ -266,10 +268,6 @@ enum status conn_connect(struct net_conn *c, struct net_peer *peer, const union 
 enum status conn_on_accept(void *arg, int fd, const union address *from)
 {
 	struct net *n = arg;
-	struct handshake_params start = {.self = n->config.name,
-	                                 .cookie = n->config.cookie,
-	                                 .previous_cookie = n->config.previous_cookie,
-	                                 .creation = n->creation};
 	struct net_conn *c;
 	enum status st = conn_new(n, false, &c);
 	int rc;
@@ -283,10 +281,7 @@ enum status conn_on_accept(void *arg, int fd, const union address *from)
 		conn_close(c, "connection lost during socket setup");
 		return ST_OK;
 	}
-	net_socket_random(&start.challenge, sizeof start.challenge);
-	handshake_accept(&c->handshake, &start);
-	c->deadline_ms = net_now(n) + DIAL_HANDSHAKE_TIMEOUT_MS;
-	net_wake_at(n, c->deadline_ms);
+	conn_handshake_start(c);
 	return ST_OK;
 }
 

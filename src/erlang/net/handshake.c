@@ -82,15 +82,21 @@ void conn_arm_handshake_timeout(struct net_conn *c)
 void conn_handshake_start(struct net_conn *c)
 {
 	struct net *n = c->net;
-	const char *cookie =
-	    c->peer->uses_previous_cookie ? n->config.previous_cookie : n->config.cookie;
-	struct handshake_params start = {.self = n->config.name,
-	                                 .cookie = cookie,
-	                                 .peer = c->peer->name,
-	                                 .creation = n->creation};
+	struct handshake_params start = {.self = n->config.name, .creation = n->creation};
 	struct buf out = buf_with_limit(HANDSHAKE_WRITE_MAX);
 
 	net_socket_random(&start.challenge, sizeof start.challenge);
+	if (!c->outgoing) {
+		start.cookie = n->config.cookie;
+		start.previous_cookie = n->config.previous_cookie;
+		handshake_accept(&c->handshake, &start);
+		c->deadline_ms = net_now(n) + DIAL_HANDSHAKE_TIMEOUT_MS;
+		net_wake_at(n, c->deadline_ms);
+		return;
+	}
+	start.cookie = c->peer->uses_previous_cookie ? n->config.previous_cookie : n->config.cookie;
+	start.peer = c->peer->name;
+	start.offers_tls = secure_is_exposed(c);
 	handshake_connect(&c->handshake, &start, &out);
 	conn_arm_handshake_timeout(c);
 	if (!write_packets(c, &out))
@@ -143,8 +149,8 @@ static enum handshake_decision resolve_simultaneous(struct net_conn *c, struct n
 		return HANDSHAKE_OK; /* our attempt has not reached the peer yet */
 	if (strcmp(self, p->name) < 0)
 		return HANDSHAKE_OK_SIMULTANEOUS;
-	/* With TLS, our handshake takes three round trips. */
-	if (net_now(c->net) - outgoing->since_ms > NET_OUTBOUND_PRIORITY_MS + 3 * p->connect_ms)
+	/* With TLS, our handshake takes up to four round trips. */
+	if (net_now(c->net) - outgoing->since_ms > NET_OUTBOUND_PRIORITY_MS + 4 * p->connect_ms)
 		return HANDSHAKE_OK;
 	return HANDSHAKE_NOK;
 }
@@ -155,6 +161,8 @@ static enum handshake_decision admit_peer(struct net_conn *c, const char *self)
 	enum handshake_decision decision;
 	struct net_peer *p;
 
+	if (c->handshake.is_tls_offered && c->secure.stream == NULL)
+		return HANDSHAKE_START_TLS;
 	if (strcmp(c->handshake.peer, self) == 0 ||
 	    strcmp(c->handshake.peer, n->config.name) == 0) {
 		net_report_rejection(n, c->handshake.peer, c->address,
@@ -166,6 +174,8 @@ static enum handshake_decision admit_peer(struct net_conn *c, const char *self)
 		                     "too many nodes are connected");
 		return HANDSHAKE_NOT_ALLOWED;
 	}
+	if (secure_forbids_plaintext(c, p))
+		return HANDSHAKE_NOT_ALLOWED;
 	decision = resolve_simultaneous(c, p, self);
 	if (decision == HANDSHAKE_NOK)
 		return decision;
@@ -223,6 +233,12 @@ static void handle_handshake_error(struct net_conn *c)
 	if (!conn_can_try_previous_cookie(c))
 		report_member_rejection(c);
 	conn_close(c, reason);
+}
+
+void conn_reject_cookie(struct net_conn *c)
+{
+	handshake_reject_cookie(&c->handshake, c->outgoing);
+	handle_handshake_error(c);
 }
 
 static void establish_link(struct net_conn *c)
@@ -408,6 +424,13 @@ static bool process_packet(struct net_conn *c)
 		secure_reject_plaintext(c);
 		return false;
 	}
+	/* An initiator learns from the status whether it gets TLS, and must not prove its cookie
+	 * without. Later steps check again, because the peer may have become a member. */
+	if (c->peer != NULL && c->handshake.state != HANDSHAKE_WAIT_STATUS &&
+	    secure_forbids_plaintext(c, c->peer)) {
+		conn_close(c, NET_REASON_PLAINTEXT);
+		return false;
+	}
 	st = handshake_process_packet(&c->handshake, len <= HANDSHAKE_PACKET_MAX ? packet : at.at,
 	                              len, &out);
 	if (st == ST_OK && c->handshake.state == HANDSHAKE_WAIT_DECISION)
@@ -423,6 +446,16 @@ static bool process_packet(struct net_conn *c)
 	return st == ST_OK;
 }
 
+/* An acceptor starts TLS when the first record arrives. */
+static void on_tls_agreed(struct net_conn *c)
+{
+	/* These bytes would otherwise pass for ones that arrived encrypted. */
+	if (c->packets.len > 0)
+		conn_close(c, "malformed handshake: plain text where TLS was expected");
+	else if (c->outgoing)
+		secure_connect(c);
+}
+
 void conn_handshake_read(struct net_conn *c, const uint8_t *bytes, size_t len)
 {
 	buf_bytes(&c->packets, bytes, len);
@@ -435,5 +468,7 @@ void conn_handshake_read(struct net_conn *c, const uint8_t *bytes, size_t len)
 			on_peer_authenticated(c);
 		else if (c->handshake.state == HANDSHAKE_DONE)
 			complete_handshake(c);
+		else if (c->handshake.state == HANDSHAKE_WAIT_TLS)
+			on_tls_agreed(c);
 	}
 }

@@ -41,6 +41,10 @@ enum conn_state {
 	CONN_STATE_COUNT,
 };
 
+/* Why secure_forbids_plaintext() rejects a peer. */
+#define NET_REASON_PLAINTEXT \
+	"the peer does not encrypt, but this cluster requires it. Upgrade erlmcp there"
+
 /* The TLS state of a connection; see secure.c. */
 struct secure_conn {
 	struct tls_stream *stream; /* NULL until the TLS handshake starts, or without TLS */
@@ -290,22 +294,24 @@ void conn_deliver(struct net_conn *c, const uint8_t *bytes, size_t len);
 /* Close c after a failed read. error is a libuv error code, such as UV_EOF. */
 void conn_on_read_error(struct net_conn *c, int error);
 
-/* Start the TLS handshake on a newly connected outgoing socket, and arm its timeout. The
+/* Start the TLS handshake on an outgoing connection, and arm its timeout. The
  * distribution handshake follows it. May close c. */
 void secure_connect(struct net_conn *c);
-/* Process bytes from the socket on a node that uses TLS. len is not 0. May close c. */
+/* Return true if c is in plain text and leaves this host. */
+bool secure_is_exposed(const struct net_conn *c);
+/* Return true, and report it, if c is exposed although it must not be with this peer. The caller
+ * must then close c. */
+bool secure_forbids_plaintext(struct net_conn *c, const struct net_peer *peer);
+/* Process bytes from the socket of any connection but a liveness one. len is not 0. May close c. */
 void secure_read(struct net_conn *c, const uint8_t *bytes, size_t len);
 /* Send the encrypted output. If the socket is full, c->writing stays set until it has been sent,
  * and link_flush() is then called. Returns false if an error closed c. */
 bool secure_flush(struct net_conn *c);
 /* Return true if the TLS handshake of c has started but not finished. */
 bool secure_is_handshaking(const struct net_conn *c);
-/* On a node without TLS, check the first byte from a peer. If it starts a TLS record, report the
- * mismatch, close c and return true. */
-bool secure_reject_unexpected(struct net_conn *c, const uint8_t *bytes);
 /* Report that c has failed because of TLS, without closing it. */
 void secure_report_failure(struct net_conn *c, const char *reason);
-/* On a node with TLS, report that the peer does not use it and close c. */
+/* On a node with certificates, report that the peer has none and close c. */
 void secure_reject_plaintext(struct net_conn *c);
 /* Continue the incoming TLS handshakes that the pacer admits. Returns the next deadline in
  * milliseconds, or INT64_MAX if there is none. */
@@ -320,7 +326,11 @@ void conn_arm_handshake_timeout(struct net_conn *c);
  * establish the link or close c. */
 void conn_handshake_read(struct net_conn *c, const uint8_t *bytes, size_t len);
 
-/* Start the distribution handshake on a newly connected outgoing socket, and arm its timeout. */
+/* Report that TLS has found the peer's cookie to differ, and close c. */
+void conn_reject_cookie(struct net_conn *c);
+
+/* Start the distribution handshake on a new connection, or again once it has TLS, and arm its
+ * timeout. May close an outgoing connection. */
 void conn_handshake_start(struct net_conn *c);
 /* Resolve a connection that claims the name of an already connected member. It is rejected as a
  * duplicate if the old link has received data since the conflict arose, and accepted if that link

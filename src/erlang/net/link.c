@@ -427,6 +427,10 @@ int64_t link_tick(struct net_conn *c, int64_t now_ms)
 	int64_t idle_deadline = c->last_read_ms + idle_timeout_ms(c);
 	int64_t tick_at = c->last_write_ms + keepalive_interval_ms(c);
 
+	if (c->peer->member && secure_forbids_plaintext(c, c->peer)) {
+		conn_close(c, NET_REASON_PLAINTEXT);
+		return INT64_MAX;
+	}
 	check_mtu_blackhole(c);
 	if (now_ms >= idle_deadline && !c->idle_expired) {
 		/* This process may have stalled while data arrived. Poll the socket once more

@@ -427,6 +427,15 @@ void net_member_remove(struct net *n, const char *node)
 	net_wake_at(n, net_now(n));
 }
 
+bool net_has_input(struct net *n)
+{
+	QUEUE_EACH (const struct net_conn, conn, &n->conns, queue) {
+		if (conn->state != CONN_CLOSED && conn->bytes_in > 0)
+			return true;
+	}
+	return false;
+}
+
 size_t net_list_foreign_nodes(const struct net *n, char ret[][NET_NAME_MAX], size_t cap)
 {
 	const struct queue *pos;

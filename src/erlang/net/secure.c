@@ -1,8 +1,17 @@
-/* Mutual TLS on distribution connections, compatible with `erl -proto_dist inet_tls`.
+/* TLS on distribution connections, in one of two ways.
  *
- * The TLS handshake is the first part of CONN_HANDSHAKE. It is followed by the usual distribution
- * handshake, whose packets then have a 4-byte length, so a peer needs both a certificate and the
- * cookie. Steps of incoming handshakes are paced, because this loop also carries the heartbeats.
+ * With certificates, every connection begins with mutual TLS, as with `erl -proto_dist inet_tls`.
+ * Nothing else is accepted, so a peer needs both a certificate and the cookie.
+ *
+ * Without them, a connection begins in plain text, because an Erlang node would take a TLS record
+ * for an incomplete packet and wait. Unless it connects over loopback, the initiator offers TLS
+ * with its name (dist/handshake.h), and the key is derived from the cookie (lib/net/tls_psk.h).
+ * Anyone on the path can remove that offer, so net_ops.requires_encryption decides whether a
+ * connection may continue without TLS.
+ *
+ * Either way, the TLS handshake is part of CONN_HANDSHAKE. A complete distribution handshake
+ * follows it, whose packets then have a 4-byte length, so nothing that was sent in plain text is
+ * trusted. Steps of incoming handshakes are paced, because this loop also carries the heartbeats.
  *
  * A liveness connection (liveness.c) carries no data and does not use TLS. Its one packet is
  * derived from the keys of its link. */
@@ -23,14 +32,18 @@ static int64_t precise_now_us(void)
 	return (int64_t)(uv_hrtime() / 1000);
 }
 
-void secure_report_failure(struct net_conn *c, const char *reason)
+static void report_failure(struct net_conn *c, const char *node, const char *reason)
 {
 	const struct net_ops *ops = &c->net->ops;
-	const char *node = c->peer != NULL ? c->peer->name : "";
 
 	net_report_rejection(c->net, node, c->address, reason);
 	if (ops->on_tls_failure != NULL)
 		ops->on_tls_failure(ops->arg, node, c->address, reason);
+}
+
+void secure_report_failure(struct net_conn *c, const char *reason)
+{
+	report_failure(c, c->peer != NULL ? c->peer->name : c->handshake.peer, reason);
 }
 
 static void reject(struct net_conn *c, const char *reason)
@@ -49,20 +62,38 @@ static void send_failure_alert(struct net_conn *c)
 	                   1); /* the connection is about to close */
 }
 
-bool secure_reject_unexpected(struct net_conn *c, const uint8_t *bytes)
+/* On a node without certificates, a peer that has them reveals it with its first byte. */
+static void read_plaintext(struct net_conn *c, const uint8_t *bytes, size_t len)
 {
-	if (bytes[0] != TLS_RECORD_HANDSHAKE && bytes[0] != TLS_RECORD_ALERT)
+	if (c->bytes_in == 0 && (bytes[0] == TLS_RECORD_HANDSHAKE || bytes[0] == TLS_RECORD_ALERT))
+		reject(c,
+		       "TLS mismatch: the peer uses TLS with certificates, and this node has none. "
+		       "Set dist_tls_cert_file, dist_tls_key_file and dist_tls_ca_file");
+	else
+		conn_deliver(c, bytes, len);
+}
+
+bool secure_is_exposed(const struct net_conn *c)
+{
+	return c->secure.stream == NULL && !address_is_loopback(&c->remote);
+}
+
+bool secure_forbids_plaintext(struct net_conn *c, const struct net_peer *peer)
+{
+	const struct net_ops *ops = &c->net->ops;
+
+	if (!secure_is_exposed(c) || ops->requires_encryption == NULL ||
+	    !ops->requires_encryption(ops->arg, peer->member))
 		return false;
-	reject(c, "TLS mismatch: the peer uses TLS and this node does not. Set dist_tls_cert_file, "
-	          "dist_tls_key_file and dist_tls_ca_file");
+	report_failure(c, peer->name, NET_REASON_PLAINTEXT);
 	return true;
 }
 
 void secure_reject_plaintext(struct net_conn *c)
 {
 	send_failure_alert(c);
-	reject(c, "TLS mismatch: this node requires TLS and the peer does not use it. Configure "
-	          "dist_tls_* there, or -proto_dist inet_tls");
+	reject(c, "TLS mismatch: this node requires TLS with certificates, and the peer has none. "
+	          "Configure dist_tls_* there, or -proto_dist inet_tls");
 }
 
 static void on_written(uv_write_t *req, int status)
@@ -106,8 +137,10 @@ bool secure_flush(struct net_conn *c)
 	return rc == 0;
 }
 
-static const char *handshake_hint(const char *error)
+static const char *failure_hint(const struct net_conn *c, const char *error)
 {
+	if (c->state == CONN_UP || c->net->config.tls == NULL)
+		return "";
 	return strstr(error, "alert") != NULL ? ". The peer rejected this side's certificate"
 	                                      : ". Check the peer's certificate and CA";
 }
@@ -124,9 +157,13 @@ static void fail_stream(struct net_conn *c, enum status st)
 	}
 	if (!c->writing && alert.len > 0)
 		(void)uv_try_write((uv_stream_t *)&c->tcp, &alert, 1);
+	if (tls_stream_secrets_differ(c->secure.stream)) {
+		conn_reject_cookie(c);
+		return;
+	}
 	(void)snprintf(reason, sizeof reason, "TLS %s: %.80s%s",
 	               c->state == CONN_UP ? "failed" : "handshake failed", error,
-	               c->state == CONN_UP ? "" : handshake_hint(error));
+	               failure_hint(c, error));
 	reject(c, reason);
 }
 
@@ -158,27 +195,32 @@ static void continue_handshake(struct net_conn *c)
 	}
 	if (!secure_flush(c) || st == ST_AGAIN)
 		return;
-	if (c->outgoing)
-		conn_handshake_start(c);
-	else
-		c->deadline_ms = net_now(c->net) + DIAL_HANDSHAKE_TIMEOUT_MS;
+	conn_handshake_start(c);
 	decrypt_input(c);
 }
 
-/* host is NULL for an incoming connection. Closes c and returns false on failure. */
-static bool create_stream(struct net_conn *c, const char *host)
+/* Closes c and returns false on failure. */
+static bool create_stream(struct net_conn *c)
 {
-	buf_init(&c->secure.output, OUTPUT_MAX);
-	c->secure.stream = tls_stream_on_buffers(c->net->config.tls, host, &c->secure.output);
-	if (c->secure.stream == NULL)
+	struct tls_context *certificates = c->net->config.tls;
+	const char *host = c->outgoing ? dist_name_host(c->peer->name) : NULL;
+	struct secure_conn *s = &c->secure;
+
+	buf_init(&s->output, OUTPUT_MAX);
+	if (certificates != NULL)
+		s->stream = tls_stream_on_buffers(certificates, host, &s->output);
+	else
+		s->stream = tls_stream_with_secret(
+		    c->handshake.cookie, c->handshake.previous_cookie, c->outgoing, &s->output);
+	if (s->stream == NULL)
 		conn_close(c, "cannot set up TLS for this host name");
-	return c->secure.stream != NULL;
+	return s->stream != NULL;
 }
 
 void secure_connect(struct net_conn *c)
 {
 	conn_arm_handshake_timeout(c);
-	if (create_stream(c, dist_name_host(c->peer->name)))
+	if (create_stream(c))
 		continue_handshake(c);
 }
 
@@ -206,7 +248,13 @@ static void defer_handshake(struct net_conn *c, const uint8_t *bytes, size_t len
 
 void secure_read(struct net_conn *c, const uint8_t *bytes, size_t len)
 {
-	if (c->secure.stream == NULL && (c->packets.len > 0 || bytes[0] != TLS_RECORD_HANDSHAKE)) {
+	const bool expects_tls =
+	    c->net->config.tls != NULL || c->handshake.state == HANDSHAKE_WAIT_TLS;
+
+	if (c->secure.stream == NULL && !expects_tls) {
+		read_plaintext(c, bytes, len);
+	} else if (c->secure.stream == NULL &&
+	           (c->packets.len > 0 || bytes[0] != TLS_RECORD_HANDSHAKE)) {
 		conn_handshake_read(c, bytes, len); /* accepts only a liveness packet */
 	} else if (c->secure.stream == NULL || (!c->outgoing && secure_is_handshaking(c))) {
 		defer_handshake(c, bytes, len);
@@ -224,7 +272,7 @@ static void resume_handshake(struct net_conn *c)
 	if (c->secure.stream == NULL) {
 		/* An Erlang node loads its TLS modules during its first handshake. */
 		c->deadline_ms = c->since_ms + NET_FOREIGN_HANDSHAKE_MS;
-		if (!create_stream(c, NULL))
+		if (!create_stream(c))
 			return;
 	}
 	tls_stream_feed(c->secure.stream, c->secure.deferred.base, c->secure.deferred.len);

@@ -16,6 +16,7 @@
 
 #include "lib/base/address.h"
 #include "lib/base/alloc.h"
+#include "lib/net/tls_psk.h"
 
 enum {
 	FILE_COUNT = 3,
@@ -62,7 +63,8 @@ struct tls_stream {
 	bool established;
 	bool has_input;
 	bool eof;
-	const char *error; /* NULL while the stream is intact */
+	const char *error;  /* NULL while the stream is intact */
+	struct tls_psk psk; /* unused with certificates */
 };
 
 /* --- Contexts -------------------------------------------------------------------------------- */
@@ -495,17 +497,14 @@ static void create_transport_method(void)
 
 /* --- Streams --------------------------------------------------------------------------------- */
 
-static struct tls_stream *stream_new(struct tls_context *context, int fd, struct buf *output)
+/* Connect t->ssl, which is NULL if it could not be created, to the stream's input and output.
+ * Returns t, or frees it and returns NULL. */
+static struct tls_stream *attach_transport(struct tls_stream *t, bool is_client)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
-	struct tls_stream *t = xmalloc(sizeof *t);
 	BIO *bio = NULL;
 
-	*t = (struct tls_stream){.fd = fd, .output = output};
 	(void)pthread_once(&once, create_transport_method);
-	(void)pthread_mutex_lock(&context->lock);
-	t->ssl = SSL_new(context->current);
-	(void)pthread_mutex_unlock(&context->lock);
 	if (t->ssl != NULL && transport_method != NULL)
 		bio = BIO_new(transport_method);
 	if (bio == NULL) {
@@ -515,27 +514,49 @@ static struct tls_stream *stream_new(struct tls_context *context, int fd, struct
 	BIO_set_data(bio, t);
 	BIO_set_init(bio, 1);
 	SSL_set_bio(t->ssl, bio, bio);
-	SSL_set_accept_state(t->ssl);
+	if (is_client)
+		SSL_set_connect_state(t->ssl);
+	else
+		SSL_set_accept_state(t->ssl);
 	return t;
+}
+
+static struct tls_stream *stream_new(struct tls_context *context, int fd, struct buf *output,
+                                     bool is_client)
+{
+	struct tls_stream *t = xmalloc(sizeof *t);
+
+	*t = (struct tls_stream){.fd = fd, .output = output};
+	(void)pthread_mutex_lock(&context->lock);
+	t->ssl = SSL_new(context->current);
+	(void)pthread_mutex_unlock(&context->lock);
+	return attach_transport(t, is_client);
 }
 
 struct tls_stream *tls_stream_on_socket(struct tls_context *context, int fd)
 {
-	return stream_new(context, fd, NULL);
+	return stream_new(context, fd, NULL, false);
 }
 
 struct tls_stream *tls_stream_on_buffers(struct tls_context *context, const char *host,
                                          struct buf *output)
 {
-	struct tls_stream *t = stream_new(context, -1, output);
+	struct tls_stream *t = stream_new(context, -1, output, host != NULL);
 
-	if (t == NULL || host == NULL)
-		return t;
-	SSL_set_connect_state(t->ssl);
-	if (expect_host(t->ssl, host))
+	if (t == NULL || host == NULL || expect_host(t->ssl, host))
 		return t;
 	tls_stream_free(t);
 	return NULL;
+}
+
+struct tls_stream *tls_stream_with_secret(const char *secret, const char *other_secret,
+                                          bool is_client, struct buf *output)
+{
+	struct tls_stream *t = xmalloc(sizeof *t);
+
+	*t = (struct tls_stream){.fd = -1, .output = output, .psk.secrets = {secret, other_secret}};
+	t->ssl = tls_psk_new_connection(&t->psk, is_client);
+	return attach_transport(t, is_client);
 }
 
 void tls_stream_free(struct tls_stream *t)
@@ -698,6 +719,11 @@ size_t tls_stream_memory_usage(const struct tls_stream *t)
 const char *tls_stream_error(const struct tls_stream *t)
 {
 	return t->error != NULL ? t->error : "connection closed by peer";
+}
+
+bool tls_stream_secrets_differ(const struct tls_stream *t)
+{
+	return !t->established && t->psk.is_mismatch;
 }
 
 bool tls_stream_export(const struct tls_stream *t, const char *label, uint8_t *ret, size_t len)

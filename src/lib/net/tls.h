@@ -1,7 +1,8 @@
 /* TLS 1.2 and 1.3 with OpenSSL, for the HTTP port and for Erlang distribution.
  *
  * A context holds the certificates and can reload them. A stream is one connection. It keeps the
- * certificates with which it was created, and belongs to one thread. */
+ * certificates with which it was created, and belongs to one thread. A stream can also use a
+ * shared secret instead of a context. */
 #ifndef LIB_NET_TLS_H
 #define LIB_NET_TLS_H
 
@@ -84,6 +85,10 @@ struct tls_stream *tls_stream_on_socket(struct tls_context *context, int fd);
  */
 struct tls_stream *tls_stream_on_buffers(struct tls_context *context, const char *host,
                                          struct buf *output);
+/* Likewise, but both ends prove a shared secret instead of certificates, as tls_psk.h describes. A
+ * server also accepts other_secret, unless that is NULL or "". Both are borrowed. */
+struct tls_stream *tls_stream_with_secret(const char *secret, const char *other_secret,
+                                          bool is_client, struct buf *output);
 /* Free a stream without notifying the peer. Accepts NULL. */
 void tls_stream_free(struct tls_stream *t);
 
@@ -120,6 +125,9 @@ bool tls_stream_has_input(const struct tls_stream *t);
 size_t tls_stream_memory_usage(const struct tls_stream *t);
 /* Return a static description of the latest failure, such as "certificate has expired". */
 const char *tls_stream_error(const struct tls_stream *t);
+/* Return true if the handshake of tls_stream_with_secret() has failed because the secrets differ.
+ * The peer is not authenticated then, so this is only a diagnosis. */
+bool tls_stream_secrets_differ(const struct tls_stream *t);
 /* Derive len bytes that only the two ends of an established stream can compute (RFC 5705). Returns
  * false on failure. */
 bool tls_stream_export(const struct tls_stream *t, const char *label, uint8_t *ret, size_t len);

@@ -14,6 +14,16 @@
 enum { RESPONSE_MAX = 64 << 20 }; /* maximum size of a node's response, in bytes */
 enum { STATUS_TIMEOUT_MS = 3000 };
 
+/* Only the local node can be trusted to say whether every member encrypts. */
+static bool requires_encryption(const void *data_dir)
+{
+	const struct control_request request = {data_dir, "requires-encryption", NULL, 0,
+	                                        STATUS_TIMEOUT_MS};
+	AUTO_CONTROL_RESULT result = {0};
+
+	return control_call(&request, &result) == ST_OK && result.exit_code == 0;
+}
+
 enum status remote_open_named(const struct node_config *v, const char *name,
                               struct dist_client **ret, char *error, size_t error_cap)
 {
@@ -24,7 +34,9 @@ enum status remote_open_named(const struct node_config *v, const char *name,
 	    .previous_cookie = v->previous_cookie,
 	    .epmd_port = (uint16_t)v->epmd_port,
 	    .tls = {v->dist_tls_cert_file, v->dist_tls_key_file, v->dist_tls_ca_file, NULL},
-	    .node_port = (uint16_t)v->dist_listen_min};
+	    .node_port = (uint16_t)v->dist_listen_min,
+	    .requires_encryption = requires_encryption,
+	    .arg = v->data_dir};
 
 	return dist_client_open(&config, ret, error, error_cap);
 }

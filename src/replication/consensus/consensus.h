@@ -288,6 +288,9 @@ struct consensus_sync_progress {
  * is false if no download is in progress. */
 void consensus_get_sync_progress(const struct consensus *c, struct consensus_sync_progress *ret);
 
+/* Return the state version at the end of the log that was loaded at startup, committed or not. */
+uint32_t consensus_loaded_state_version(const struct consensus *c);
+
 /* Statistics for the latest snapshot that this node took. */
 struct consensus_snapshot_stats {
 	uint64_t count;              /* snapshots taken since the process started */

@@ -319,6 +319,7 @@ struct consensus {
 	bool disk_stalled;          /* see consensus_set_disk_stalled() */
 	raft_term loaded_term;      /* term of the snapshot being loaded */
 	raft_index loaded_index;    /* index of the snapshot being loaded */
+	uint32_t loaded_version;    /* see consensus_loaded_state_version() */
 	raft_id loaded_vote;        /* vote read from disk at startup */
 	raft_term loaded_vote_term; /* term of loaded_vote */
 	raft_io_tick_cb tick_cb;

@@ -156,6 +156,7 @@ static bool accept_state_version(struct consensus *c, const struct loaded_state 
 {
 	const uint64_t version = fsm_loaded_state_version(loaded);
 
+	c->loaded_version = (uint32_t)version;
 	if (version == STATE_VERSION_NONE || version >= c->config.min_state_version)
 		return true;
 	/* A node that stopped while it was joining has only the beginning of the cluster's log. */
@@ -164,6 +165,11 @@ static bool accept_state_version(struct consensus *c, const struct loaded_state 
 	store_reject_version(c->store, (uint32_t)version);
 	snprintf(c->disk->errmsg, sizeof c->disk->errmsg, "the log's state version is too old");
 	return false;
+}
+
+uint32_t consensus_loaded_state_version(const struct consensus *c)
+{
+	return c->loaded_version;
 }
 
 /* libraft asserts that loaded data is valid, but a corrupt directory must not abort the node.

@@ -290,6 +290,9 @@ bool core_reads_are_failing(const struct core *c);
 /* Return true once the members have agreed on a format version for the replicated state. It is
  * false in a new cluster, and while the version is too old. Writes wait until then. */
 bool core_has_state_version(const struct core *c);
+/* Return the state version, or a newer one from the log that this node loaded when it started. A
+ * restarted node applies the end of its log only after it has heard from a leader. */
+uint32_t core_seen_state_version(const struct core *c);
 /* Return true if client requests are currently rejected, with the status in *ret_reason. A brief
  * period without a leader does not cause rejection. */
 bool core_rejects_requests(const struct core *c, enum status *ret_reason);

@@ -104,6 +104,15 @@ void core_send_reads(struct core *c, int64_t now_us)
 	}
 }
 
+uint32_t core_seen_state_version(const struct core *c)
+{
+	const uint32_t applied = store_version(c->store);
+
+	if (c->consensus != NULL && consensus_loaded_state_version(c->consensus) > applied)
+		return consensus_loaded_state_version(c->consensus);
+	return applied;
+}
+
 bool core_has_state_version(const struct core *c)
 {
 	return store_version(c->store) >= STATE_VERSION_OLDEST;

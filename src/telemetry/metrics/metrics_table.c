@@ -357,7 +357,7 @@ static const struct metric core_metrics[] = {
 	      "Unix time at which the HTTPS certificate or an intermediate certificate expires. Absent without HTTPS.",
 	      http_certificate_expiry),
 	GAUGE(REQUESTS, "erlmcp_dist_certificate_expiry_timestamp_seconds", "seconds",
-	      "Unix time at which the node's distribution certificate or its CA expires. Absent without TLS between nodes.",
+	      "Unix time at which the node's distribution certificate or its CA expires. Absent if it has none.",
 	      dist_certificate_expiry),
 	GAUGE(REQUESTS, "erlmcp_public_certificate_expiry_timestamp_seconds", "seconds",
 	      "Unix time at which the load balancer's certificate or an intermediate certificate expires. Absent without a readable public_cert_file.",

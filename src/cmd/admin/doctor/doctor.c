@@ -34,7 +34,7 @@ enum {
 	STATUS_TIMEOUT_MS = 1500, /* for the ping and the status query together */
 	TOTAL_TIMEOUT_MS = 4300,  /* for all checks, so that the command finishes within 5 s */
 	SILENCE_MS = 2300,        /* from the start, so that frozen members cost less than 3 s */
-	PEER_ROUND_TRIPS = 14,    /* added to both, because checking a peer takes this many */
+	PEER_ROUND_TRIPS = 15,    /* added to both, because checking a peer takes this many */
 	REORDER_WAIT_MS = 300, /* longest time a finding is held back to keep the output in order */
 	STATUS_MAX_AGE_MS = 1000, /* the node's status is fetched again once it is this old */
 };

@@ -5,9 +5,13 @@
 #include "lib/base/cursor.h"
 #include "testing.h"
 
-static const struct handshake_params start_a = {"a@host",   "secret", "b@host",
-                                                0x0a0a0a0a, 1111,     NULL};
-static const struct handshake_params start_b = {"b@host", "secret", NULL, 0x0b0b0b0b, 2222, NULL};
+static const struct handshake_params start_a = {.self = "a@host",
+                                                .cookie = "secret",
+                                                .peer = "b@host",
+                                                .creation = 0x0a0a0a0a,
+                                                .challenge = 1111};
+static const struct handshake_params start_b = {
+    .self = "b@host", .cookie = "secret", .creation = 0x0b0b0b0b, .challenge = 2222};
 
 struct pair {
 	struct handshake a; /* initiator */
@@ -84,6 +88,43 @@ TEST(handshake_succeeds_with_shared_cookie)
 	assert_int_equal(p.a.peer_creation, 0x0b0b0b0b);
 	assert_int_equal(p.b.peer_creation, 0x0a0a0a0a);
 	assert_true(p.a.peer_flags == DIST_FLAGS_SELF);
+	pair_close(&p);
+}
+
+TEST(offer_of_tls_can_be_accepted_or_ignored)
+{
+	for (int accepts = 0; accepts < 2; accepts++) {
+		const enum handshake_decision decision =
+		    accepts ? HANDSHAKE_START_TLS : HANDSHAKE_OK;
+		struct handshake_params a = start_a;
+		struct pair p;
+
+		pair_open(&p, "secret");
+		buf_reset(&p.to_b);
+		a.offers_tls = true;
+		handshake_connect(&p.a, &a, &p.to_b);
+		assert_int_equal(deliver(&p.b, &p.to_b, &p.to_a), ST_OK);
+		assert_true(p.b.is_tls_offered);
+		assert_string_equal(p.b.peer, "a@host");
+		assert_int_equal(handshake_decide(&p.b, decision, "b@host", NULL, &p.to_a), ST_OK);
+		assert_int_equal(deliver(&p.a, &p.to_a, &p.to_b), ST_OK);
+		assert_int_equal(p.a.state,
+		                 accepts ? HANDSHAKE_WAIT_TLS : HANDSHAKE_WAIT_CHALLENGE);
+		assert_int_equal(p.b.state, accepts ? HANDSHAKE_WAIT_TLS : HANDSHAKE_WAIT_REPLY);
+		pair_close(&p);
+	}
+}
+
+TEST(tls_is_not_started_without_an_offer)
+{
+	struct pair p;
+
+	pair_open(&p, "secret");
+	assert_int_equal(deliver(&p.b, &p.to_b, &p.to_a), ST_OK);
+	assert_false(p.b.is_tls_offered);
+	assert_int_equal(handshake_decide(&p.b, HANDSHAKE_START_TLS, "b@host", NULL, &p.to_a),
+	                 ST_OK);
+	assert_int_equal(deliver(&p.a, &p.to_a, &p.to_b), ST_MALFORMED);
 	pair_close(&p);
 }
 
