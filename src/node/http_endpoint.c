@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/auth/auth.h"
 #include "gateway/gateway.h"
 #include "lib/os/host_limits.h"
 #include "lib/os/path_io.h"
@@ -146,6 +147,8 @@ static bool open_http(struct node *n)
 	if (!start_features(n, &budgets))
 		return false;
 	features_configure_frontend(&config);
+	config.shows_only_health =
+	    n->config->n_seeds == 0 && auth_admits_only_local(n->features.gateway);
 	st = frontend_open(loop_uv(n->loop), &config, &ops, n->state, &n->frontend);
 	n->features.frontend = n->frontend;
 	return st == ST_OK || report_listen_failure(n, st);

@@ -158,6 +158,31 @@ def test_only_local_clients_by_default():
         assert node.shell(*curl, "-H", "X-Forwarded-For: 192.0.2.1").stdout == "403"
 
 
+@pytest.mark.partitions
+def test_local_node_shows_only_health():
+    """a node without seeds and credentials shows other hosts its health, and nothing else"""
+    with Lab(1, ERLMCP_HTTP_INTERFACE="0.0.0.0", ERLMCP_SEED_NODES="") as lab:
+        lab.start()
+        node = lab.nodes[0]
+
+        def status(path, *options, host=lab.fabric.address(node.host)):
+            url = f"http://{host}:{PORT}{path}"
+            done = node.shell("curl", "-s", "-m", "20", "-w", "%{http_code}", *options, url)
+            return int(done.stdout[-3:])
+
+        for path in "/livez", "/readyz", "/health":
+            wait_until(lambda path=path: status(path) == 200, 60, f"{path} responds")
+        hidden = "/metrics /metrics/ /metrics?a / /mcp /mcp/a /sse /.well-known/jwks.json /unknown"
+        for path in hidden.split():
+            assert status(path) == 403, path
+        assert status("/metrics", host="127.0.0.1") == 200
+        assert status("/metrics", "-H", "X-Forwarded-For: 192.0.2.1", host="127.0.0.1") == 403
+        for settings in {"ERLMCP_MCP_API_KEYS": "true"}, {"ERLMCP_SEED_NODES": node.name}:
+            node.settings = settings
+            node.restart()
+            wait_until(lambda: status("/metrics") == 200, 60, f"{settings} opens the metrics")
+
+
 def test_browser_checks_without_a_token():
     """a public Host name and cross-site requests are rejected, but links to the status page work"""
     with Lab(1, ERLMCP_MCP_ALLOW_ANONYMOUS="true") as lab:

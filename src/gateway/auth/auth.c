@@ -19,7 +19,6 @@
 #include "lib/base/base64.h"
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
-#include "lib/http/forwarding.h"
 #include "replication/table/mirror.h"
 
 /* Return the host part of "name", "name:port" or "[address]:port". */
@@ -92,6 +91,11 @@ static bool credentials_required(const struct gateway *gw)
 {
 	return gw->config.token[0] != '\0' || gw->config.api_keys || gw->config.oauth != NULL ||
 	       gw->config.account_url != NULL;
+}
+
+bool auth_admits_only_local(const struct gateway *gw)
+{
+	return !gw->config.allow_anonymous && !credentials_required(gw);
 }
 
 /* A browser sends no Origin with a same-origin GET, so only Host reveals DNS rebinding. A token
@@ -346,9 +350,7 @@ enum auth_result auth_check(struct authentication *a, const struct http_head *he
 
 	a->reason = NULL;
 	memcpy(a->principal, MCP_PRINCIPAL_ANONYMOUS, sizeof MCP_PRINCIPAL_ANONYMOUS);
-	/* The clients of a reverse proxy on this host arrive over loopback too. */
-	if (!gw->config.allow_anonymous && !credentials_required(gw) &&
-	    (!local || http_is_forwarded_from_remote(head)))
+	if (auth_admits_only_local(gw) && frontend_is_remote(gw->frontend, a->connection, head))
 		return AUTH_REMOTE_DENIED;
 	if (origin != NULL && !is_allowed_origin(gw, origin))
 		return AUTH_BAD_HOST_OR_ORIGIN;

@@ -101,6 +101,9 @@ enum auth_result auth_check(struct authentication *a, const struct http_head *he
 enum auth_result auth_verify_api_key(struct authentication *a, struct http_text key,
                                      const char *id);
 
+/* Return true if the settings admit no client on another host. May be called from any thread. */
+bool auth_admits_only_local(const struct gateway *gw);
+
 /* Return the message for AUTH_REMOTE_DENIED or AUTH_BAD_HOST_OR_ORIGIN. It is static. */
 const char *auth_explain_forbidden(enum auth_result result, const struct http_head *head);
 

@@ -9,6 +9,7 @@
 #include "gateway/frontend/router.h"
 #include "lib/base/alloc.h"
 #include "lib/base/array.h"
+#include "lib/http/forwarding.h"
 #include "lib/os/loop_thread.h"
 
 /* --- Clients -------------------------------------------------------------------------------- */
@@ -138,7 +139,9 @@ static void on_headers(void *arg, uint64_t connection, const struct http_head *h
 {
 	const struct route *r = route_find(arg, head);
 
-	if (r == NULL || (r->methods & 1U << head->method) == 0)
+	if (route_is_hidden(arg, connection, head, r))
+		route_reject_hidden(arg, connection);
+	else if (r == NULL || (r->methods & 1U << head->method) == 0)
 		route_reject(arg, connection, head, r);
 	else if (route_is_oversized_form(r, head))
 		route_reject_oversized_form(arg, connection);
@@ -516,6 +519,11 @@ bool frontend_is_local(const struct frontend *f, uint64_t connection)
 
 	return http_server_peer_address(f->http, connection, &address) &&
 	       address_is_loopback(&address);
+}
+
+bool frontend_is_remote(const struct frontend *f, uint64_t connection, const struct http_head *head)
+{
+	return !frontend_is_local(f, connection) || http_is_forwarded_from_remote(head);
 }
 
 void frontend_client_address(const struct frontend *f, uint64_t connection,

@@ -91,6 +91,33 @@ void route_reject(struct frontend *f, uint64_t connection, const struct http_hea
 		send_not_found(f, connection);
 }
 
+bool route_is_hidden(const struct frontend *f, uint64_t connection, const struct http_head *head,
+                     const struct route *r)
+{
+	/* The status page and MCP reject other hosts themselves, and record that in the audit log.
+	 */
+	static const char *const reachable[] = {"/livez", "/readyz", "/health", "/",
+	                                        "/mcp",   "/mcp/",   "/sse",    "/sse/"};
+
+	if (!f->config.shows_only_health || !frontend_is_remote(f, connection, head))
+		return false;
+	for (size_t i = 0; r != NULL && i < ARRAY_LEN(reachable); i++) {
+		if (strcmp(r->path, reachable[i]) == 0)
+			return false;
+	}
+	return true;
+}
+
+void route_reject_hidden(struct frontend *f, uint64_t connection)
+{
+	struct buf text = buf_with_limit(256);
+
+	buf_printf(&text,
+	           "Remote access denied: other hosts can use only /livez, /readyz and /health, "
+	           "unless mcp_token is set, or mcp_api_keys or mcp_allow_anonymous is true.\n");
+	send_text_error(f, connection, 403, &text, NULL);
+}
+
 bool route_is_oversized_form(const struct route *r, const struct http_head *head)
 {
 	return head->method == HTTP_METHOD_POST && !head->chunked &&

@@ -1,4 +1,4 @@
-/* HTTP routing: matches requests to routes and sends the 404 and 405 responses. */
+/* HTTP routing: matches requests to routes and sends the 403, 404 and 405 responses. */
 #ifndef GATEWAY_FRONTEND_ROUTER_H
 #define GATEWAY_FRONTEND_ROUTER_H
 
@@ -12,6 +12,12 @@ const struct route *route_find(const struct frontend *f, const struct http_head 
  * browser gets an error page. */
 void route_reject(struct frontend *f, uint64_t connection, const struct http_head *head,
                   const struct route *r);
+
+/* Return whether frontend_config.shows_only_health forbids a request. Its route r may be NULL. */
+bool route_is_hidden(const struct frontend *f, uint64_t connection, const struct http_head *head,
+                     const struct route *r);
+/* Respond to such a request with 403. */
+void route_reject_hidden(struct frontend *f, uint64_t connection);
 
 /* Return whether a request is a browser's form that is too long for its route. */
 bool route_is_oversized_form(const struct route *r, const struct http_head *head);
