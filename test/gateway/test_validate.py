@@ -390,6 +390,24 @@ def test_sandbox_warnings():
         assert any("server-card: the name is reserved" in text for text in problems), problems
 
 
+def test_variable_with_a_secret_instead_of_a_path():
+    """a token that a variable or a file puts where a path belongs appears in no error"""
+    url = "https://127.0.0.1:1/mcp"
+    with Gateway() as lab:
+        file = write(lab, "token", "hush-Zr8Kq2Lm9Xv4\n")
+        servers = {"late": {"url": url, "tokenFile": "${LAB_DIRECTORY}/token"}}
+        for number, secret in enumerate(["${LAB_WIKI}", "$LAB_WIKI", f"${{file:{file}}}"]):
+            servers[f"token{number}"] = {"url": url, "tokenFile": secret}
+            servers[f"certificate{number}"] = {"url": url, "clientCertFile": secret}
+            servers[f"variables{number}"] = {"command": "true", "envFile": secret}
+        write(lab, "servers.json", json.dumps({"mcpServers": servers}))
+        problems = problems_of(lab, LAB_WIKI="hush-Tn6BZr8Kq2Lm", LAB_DIRECTORY="/run/not-yet")
+        assert [text for text in problems if "hush" in text] == []
+        refused = {text.split(":")[0] for text in problems if "has a secret in it" in text}
+        assert refused == set(servers) - {"late"}
+        assert any("/run/not-yet/token" in text for text in problems)
+
+
 def test_previous_examples():
     """the upstream, rules and tools files that the previous release showed as examples have no new errors or warnings"""
     tree = previous_tree()

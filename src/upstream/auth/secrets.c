@@ -113,7 +113,7 @@ static bool has_top_directory(const char *path)
 
 /* One base64 value in 64 starts with a slash. Unlike a path such as /Users/me, it does not start
  * with a directory that exists. */
-static bool is_path(const char *value)
+bool secrets_is_path(const char *value)
 {
 	static const char base64[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	                             "0123456789+/=\r\n";
@@ -162,7 +162,7 @@ bool secrets_add(json_t **secrets, const char *name, const char *value, bool sub
 	bool ok = add_url_password(secrets, value);
 
 	/* Error messages are of little use without the paths in them. */
-	if (!named && (!substituted || is_path(value)))
+	if (!named && (!substituted || secrets_is_path(value)))
 		return ok;
 	if (text_starts_with(value, "Bearer "))
 		value += strlen("Bearer ");

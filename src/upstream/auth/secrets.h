@@ -27,6 +27,10 @@ CHECKED bool secrets_add(json_t **secrets, const char *name, const char *value, 
  * test whether a top-level directory exists. */
 bool secrets_is_ordinary_text(const char *name, const char *value);
 
+/* Return whether a value is an absolute path, rather than a token that starts with a slash. This
+ * may test whether a top-level directory exists. */
+bool secrets_is_path(const char *value);
+
 /* Add the secrets in more, which may be NULL, to *secrets. */
 void secrets_merge(json_t **secrets, json_t *more);
 

@@ -18,6 +18,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/findings.h"
+#include "upstream/config/sandbox.h"
 #include "upstream/config/shared_secret.h"
 #include "upstream/core/state.h"
 
@@ -575,6 +576,27 @@ static void add_for_member(struct error_list *errors, const char *key, const str
 	error_add_copy(errors, NULL, error);
 }
 
+/* Whether the expansion of a member that should name a file has produced a credential instead. */
+static bool is_misplaced_secret(const struct upstream_config *config, const char *written,
+                                const char *path)
+{
+	json_auto_t *absolute = upstream_absolute_path(config->file, path);
+	char *redacted;
+	bool has_secret;
+
+	if (strstr(written, "${secret:") != NULL)
+		return path[0] != '/' || path_io_access(path, F_OK) != 0;
+	/* A file may appear after its node has started. */
+	if (strcmp(written, path) == 0 || secrets_is_path(path))
+		return false;
+	redacted = xstrdup(path);
+	upstream_redact(config, redacted, strlen(path) + 1);
+	has_secret = strcmp(redacted, path) != 0;
+	free(redacted);
+	return has_secret && path_io_access(path, F_OK) != 0 &&
+	       path_io_access(json_string_value(absolute), F_OK) != 0;
+}
+
 bool variables_expand_file_path(struct upstream_config *config, const char *key, char **ret,
                                 struct error_list *errors)
 {
@@ -582,9 +604,7 @@ bool variables_expand_file_path(struct upstream_config *config, const char *key,
 
 	if (!variables_expand_member(config, key, ret, errors))
 		return false;
-	if (strstr(json_get_str(config->entry, key), "${secret:") == NULL)
-		return true;
-	if ((*ret)[0] == '/' && path_io_access(*ret, F_OK) == 0)
+	if (!is_misplaced_secret(config, json_get_str(config->entry, key), *ret))
 		return true;
 	free(*ret);
 	*ret = xstrdup(VARIABLE_PLACEHOLDER);

@@ -58,9 +58,9 @@ bool variables_expand_credential(struct upstream_config *config, const json_t *v
 bool variables_expand_member(struct upstream_config *config, const char *key, char **ret,
                              struct error_list *errors);
 
-/* Like variables_expand_member(), for the path of a file with credentials. One that has a shared
- * secret in it must be absolute and exist. Otherwise, it is probably the credential itself, which
- * every error about the file would quote. */
+/* Like variables_expand_member(), for the path of a file with credentials. If a secret was
+ * substituted into it, and it is neither an existing file nor clearly a path, it is refused. It is
+ * then probably the credential itself, which every error about the file would quote. */
 bool variables_expand_file_path(struct upstream_config *config, const char *key, char **ret,
                                 struct error_list *errors);
 
