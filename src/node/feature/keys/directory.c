@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "auth/authorization_server/login.h"
 #include "auth/identity/api_key.h"
@@ -10,6 +11,7 @@
 #include "auth/vault/personal_secret.h"
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
+#include "upstream/homes.h"
 
 const struct user_table user_tables[USER_TABLES] = {
     [USER_ACCOUNTS] = {&provider_users_table, NULL, "signed_in_ms"},
@@ -44,6 +46,8 @@ enum status directory_open(struct directory *directory, const struct store *stor
 		if (!copy_table(store, user_tables[id].table, &directory->rows[id]))
 			return ST_NOMEM;
 	}
+	if (!copy_table(store, &removals_table, &directory->removals))
+		return ST_NOMEM;
 	return copy_table(store, &key_uses_table, &directory->key_uses) ? ST_OK : ST_NOMEM;
 }
 
@@ -120,6 +124,7 @@ void directory_close(struct directory *directory)
 	for (enum user_table_id id = 0; id < USER_TABLES; id++)
 		buf_close(&directory->rows[id]);
 	buf_close(&directory->key_uses);
+	buf_close(&directory->removals);
 }
 
 /* Like table_foreach(), for the result of copy_table(). */
@@ -221,6 +226,54 @@ static void search_for(const struct directory *directory, const char *user, user
 
 	scan_tables(directory, INT64_MIN,
 	            (struct scan){.known = known, .adds_names = true, .cb = cb, .arg = arg});
+}
+
+/* --- Removals -------------------------------------------------------------------------------- */
+
+struct removal_search {
+	const json_t *principal;
+	char owner[HOME_OWNER_SIZE]; /* of its homes */
+	int64_t latest_ms;
+};
+
+static void note_removal(struct removal_search *search, const struct table_row *row)
+{
+	json_auto_t *created_ms = read_member(row, "created_ms");
+
+	search->latest_ms = MAX(search->latest_ms, json_integer_value(created_ms));
+}
+
+static void check_block(void *arg, const struct table_row *row)
+{
+	struct removal_search *search = arg;
+	json_auto_t *principals = block_removed_principals(row);
+
+	for (size_t i = 0; i < json_array_size(principals); i++) {
+		if (json_equal(json_array_get(principals, i), search->principal))
+			note_removal(search, row);
+	}
+}
+
+static void check_lifted_block(void *arg, const struct table_row *row)
+{
+	struct removal_search *search = arg;
+	const size_t len = strlen(search->owner);
+
+	if (row->key.len >= len && memcmp(row->key.at, search->owner, len) == 0)
+		note_removal(search, row);
+}
+
+int64_t directory_find_removal(const struct directory *directory, const json_t *principals)
+{
+	struct removal_search search = {0};
+
+	for (size_t i = 0; i < json_array_size(principals); i++) {
+		search.principal = json_array_get(principals, i);
+		upstream_home_owner(json_string_value(search.principal), search.owner);
+		visit_table(&directory->rows[USER_BLOCKS], INT64_MIN, check_block, &search);
+		visit_table(&directory->removals, INT64_MIN, check_lifted_block, &search);
+	}
+	return search.latest_ms;
 }
 
 /* --- Names ----------------------------------------------------------------------------------- */

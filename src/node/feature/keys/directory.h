@@ -37,6 +37,7 @@ extern const struct user_table {
 struct directory {
 	struct buf rows[USER_TABLES];
 	struct buf key_uses;
+	struct buf removals;
 };
 
 /* Copy the tables. Returns ST_OK or ST_NOMEM; close the copy in both cases. Replica's loop only. */
@@ -54,6 +55,10 @@ void directory_close(struct directory *directory);
 
 /* Return whether there is a block for any spelling of a name. Replica's loop only. */
 bool directory_is_blocked(const struct store *store, const char *user);
+
+/* Return the Unix time of the latest removal of any of the principals in an array, or 0. Takes time
+ * linear in the number of blocks and removals. */
+int64_t directory_find_removal(const struct directory *directory, const json_t *principals);
 
 /* Return whether a row of api_keys_table is that of a suspended key. */
 bool directory_key_is_suspended(const struct table_row *row);

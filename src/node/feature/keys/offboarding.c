@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "auth/identity/tables.h"
 #include "auth/upstream_oauth/revocation.h"
@@ -62,15 +63,38 @@ static void add_step(struct offboarding *job, enum user_table_id id, struct tabl
 	queue_push(&job->steps, &step->link);
 }
 
+/* Returns NULL if out of memory. The caller frees the text. */
+static char *encode_block(int64_t created_ms, bool removes, json_t *account)
+{
+	json_auto_t *record =
+	    json_pack("{s:I, s:b}", "created_ms", (json_int_t)created_ms, "removed", removes);
+
+	return json_object_update(record, account) == 0 ? json_dumps(record, JSON_COMPACT) : NULL;
+}
+
+/* Homes tell the holders of a name apart by the times of their removals. Those must therefore grow,
+ * even if this node's clock is behind that of an earlier one. */
+static int64_t choose_removal_time(const struct offboarding *job, const struct directory *directory,
+                                   const char *name, json_t *account)
+{
+	char *text = encode_block(0, true, account);
+	const struct table_row block = {.key = text_view(name),
+	                                .value = text_view(text == NULL ? "" : text)};
+	json_auto_t *principals = block_removed_principals(&block);
+
+	free(text);
+	return MAX(job->search.now_ms, directory_find_removal(directory, principals) + 1);
+}
+
 /* The block names the account, so that it still holds if the account is renamed. Only a removal
  * replaces an existing block. */
-static void plan_block(struct offboarding *job, const char *name, json_t *account)
+static void plan_block(struct offboarding *job, const struct directory *directory, const char *name,
+                       json_t *account)
 {
 	const bool removes = job->action == OFFBOARDING_REMOVE;
-	json_auto_t *record = json_pack("{s:I, s:b}", "created_ms", (json_int_t)job->search.now_ms,
-	                                "removed", removes);
-	char *text =
-	    json_object_update(record, account) == 0 ? json_dumps(record, JSON_COMPACT) : NULL;
+	const int64_t created_ms =
+	    removes ? choose_removal_time(job, directory, name, account) : job->search.now_ms;
+	char *text = encode_block(created_ms, removes, account);
 
 	if (text == NULL || json_object_set_new(job->names, name, json_null()) != 0)
 		job->call->arena.failed = true;
@@ -155,7 +179,7 @@ static void plan_steps(struct api_call *call, const struct directory *directory)
 		                          json_object());
 	json_object_foreach (names, name, account) {
 		if (job->action != OFFBOARDING_UNBLOCK && json_object_get(job->names, name) == NULL)
-			plan_block(job, name, account);
+			plan_block(job, directory, name, account);
 	}
 	/* Rows that have expired by this node's clock may be live on the others. */
 	if (job->action == OFFBOARDING_UNBLOCK || job->action == OFFBOARDING_REMOVE)
