@@ -107,10 +107,15 @@ static bool lacks_files(enum file_loss loss)
 	return loss == FILES_ABSENT || loss == FILES_UNKNOWN;
 }
 
+bool state_loss_concerns_files(const struct instance *inst)
+{
+	return lacks_files(find_file_loss(inst)) ||
+	       home_status_has_history(&notes_of(inst)->status);
+}
+
 bool state_loss_is_pending(const struct instance *inst, const struct call *call)
 {
-	return is_restart_pending(inst, call) || lacks_files(find_file_loss(inst)) ||
-	       home_status_has_history(&notes_of(inst)->status);
+	return is_restart_pending(inst, call) || state_loss_concerns_files(inst);
 }
 
 static void record_presence(struct instance *inst, enum home_presence presence)
@@ -174,10 +179,10 @@ bool state_loss_has_told_history(struct upstream *up, struct instance *inst,
 	       home_status_has_same_history(status, &notes->status);
 }
 
-#define UNKNOWN_FILES                                                                          \
-	"may have earlier files in a home directory on a node that cannot be reached. If so, " \
-	"they "                                                                                \
-	"are absent until it can return, and files that it writes here will not be added to them."
+#define UNKNOWN_FILES                                                                           \
+	"may have earlier files in a home directory on a node that cannot be reached. If so, "  \
+	"they are absent until it can return, and files that it writes here will not be added " \
+	"to them."
 #define ABSENT_FILES                                                                              \
 	"runs on another node than before, so the files in its home directory stayed behind and " \
 	"are absent until it can return. Files that it writes here will not be added to them."

@@ -39,6 +39,8 @@ bool state_loss_has_told_history(struct upstream *up, struct instance *inst,
 
 /* Return whether the caller has yet to get the note for the first time. */
 bool state_loss_is_news(const struct instance *inst, const struct call *call);
+/* Return whether every result tells of the instance's files. */
+bool state_loss_concerns_files(const struct instance *inst);
 /* Return whether the response to call should carry the note or a reminder. */
 bool state_loss_is_pending(const struct instance *inst, const struct call *call);
 /* Write the note or reminder that is pending for call. */
