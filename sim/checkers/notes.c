@@ -5,14 +5,11 @@
 #include <string.h>
 
 #include "gateway/placement/copy_service.h"
-#include "gateway/placement/home_table.h"
 #include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "sim/environment/endpoint.h"
 #include "sim/environment/homes.h"
 #include "sim/environment/member.h"
-
-enum { RECOVERY_US = 1000000 }; /* after which a node has read a disk that had failed */
 
 /* What a response tells the model about its files. */
 enum remark { REMARK_NONE, REMARK_ABSENT, REMARK_LOST, REMARK_SET_ASIDE };
@@ -22,8 +19,7 @@ struct note {
 	unsigned upstream;
 	int64_t owed_us; /* since when it is owed, or 0 */
 	bool is_forfeit;
-	bool is_unrecorded; /* it was last listed by a node that could not record its home */
-	uint64_t told;      /* mask of the persons who were told of its loss */
+	uint64_t told;                    /* mask of the persons who were told of its loss */
 	const struct sim_home_disk *disk; /* from which a server last listed it, or NULL */
 };
 
@@ -52,29 +48,11 @@ unsigned notes_add(struct world *w, const struct note_call *call)
 	return all->n;
 }
 
-static bool is_unrecorded(const struct sim_home *home)
-{
-	const struct node *node = home->disk->node;
-	const int64_t failed_us = node->world->homes->nodes[node->index].failed_us;
-	const bool is_failing = node->world->homes->nodes[node->index].failing > 0;
-	const struct gateway *gw = endpoint_gateway(node);
-	struct home_row row;
-
-	if (!is_failing && (failed_us == 0 || node->world->now_us - failed_us > RECOVERY_US))
-		return false;
-	return !home_table_find(home_table_of(gw), &home->entry.name, &row) ||
-	       row.original.disk != home->disk->id;
-}
-
 void notes_on_use(struct world *w, const struct sim_home *home, unsigned note)
 {
-	const bool lacks_row = is_unrecorded(home);
-
 	for (unsigned i = 1; i <= w->notes->n; i++) {
-		if (!note_set_has(&home->notes, i))
-			continue;
-		w->notes->list[i].disk = home->disk;
-		w->notes->list[i].is_unrecorded = lacks_row;
+		if (note_set_has(&home->notes, i))
+			w->notes->list[i].disk = home->disk;
 	}
 	if (note != 0 && home->disk->is_forsaken)
 		w->notes->list[note].is_forfeit = true;
@@ -149,6 +127,7 @@ bool notes_check_response(struct world *w, const struct note_call *call, const c
 	const json_t *listed =
 	    json_object_get(json_object_get(result, "structuredContent"), "notes");
 	const enum remark remark = find_remark(body);
+	const bool is_promise = remark != REMARK_ABSENT && strstr(body, "could not record") == NULL;
 	struct note_set seen = {0};
 
 	if (listed == NULL)
@@ -163,8 +142,7 @@ bool notes_check_response(struct world *w, const struct note_call *call, const c
 			           call->person, i, note->person);
 		else if (belongs_to_call(w, note, call) && !note_set_has(&seen, i))
 			check_missing_note(w, call, i, remark);
-		else if (note_set_has(&seen, i) && remark != REMARK_ABSENT && note->owed_us == 0 &&
-		         !note->is_unrecorded)
+		else if (note_set_has(&seen, i) && is_promise && note->owed_us == 0)
 			note->owed_us = w->now_us;
 	}
 	w->stats.calls[SIM_CALL_NOTES_SEEN] += json_array_size(listed);

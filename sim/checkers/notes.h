@@ -8,8 +8,7 @@
  * settles it too, because the note is still on its disk: only the removal of its user may delete
  * the last copy of a note.
  *
- * A node that cannot read its disk cannot record a new home either. It holds the result only for a
- * second, so the notes in such a home are not owed until the table names it. */
+ * A result also promises nothing if it says that its home could not be recorded. */
 #ifndef SIM_CHECKERS_NOTES_H
 #define SIM_CHECKERS_NOTES_H
 

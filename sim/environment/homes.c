@@ -151,10 +151,7 @@ bool sim_homes_fail(struct node *node)
 
 	if (!process_fault_point(node))
 		return true;
-	if (all->nodes[node->index].failing == 0 || world_chance(&all->random, 50))
-		return false;
-	all->nodes[node->index].failed_us = node->world->now_us;
-	return true;
+	return all->nodes[node->index].failing > 0 && !world_chance(&all->random, 50);
 }
 
 int64_t sim_homes_wall_ms(struct node *node)
@@ -331,6 +328,15 @@ static void list_entries(const struct sim_home_disk *disk, struct home_job *job)
 	}
 }
 
+static void scan_entries(const struct sim_home_disk *disk, struct home_job *job)
+{
+	for (size_t i = 0; i < job->n_entries; i++) {
+		struct sim_home *home = sim_home_find(disk, job->entries[i].id);
+
+		job->entries[i].rank = home == NULL ? 0 : sim_home_rank(home);
+	}
+}
+
 static void rename_home(struct sim_home *home, const char *id, bool is_set_aside)
 {
 	trace_home(home, is_set_aside ? "set aside" : "brought back");
@@ -360,6 +366,7 @@ static int change_entry(struct sim_home_disk *disk, struct home_job *job)
 		break;
 	case HOME_JOB_STAMP:
 		home->entry.rank = job->rank;
+		home->entry.is_unpacked = true;
 		trace_home(home, "stamped");
 		break;
 	default:
@@ -388,6 +395,8 @@ static void run_job(void *arg, const char *text)
 		disk->job.error = EIO;
 	else if (disk->job.type == HOME_JOB_LIST)
 		list_entries(sim_homes_disk(disk->node), &disk->job);
+	else if (disk->job.type == HOME_JOB_SCAN)
+		scan_entries(sim_homes_disk(disk->node), &disk->job);
 	else
 		disk->job.error = change_entry(sim_homes_disk(disk->node), &disk->job);
 	delivery_send(&route, sim_homes_choose_time(disk->node), on_job_done, disk, DELIVERY_EMPTY);

@@ -66,8 +66,7 @@ struct sim_homes {
 		struct sim_home_disk *disk;
 		struct sim_home_disk *lost_disk; /* the one before, or NULL */
 		int64_t slow_us;
-		int64_t failed_us; /* when an operation last failed by FAULT_HOMES_ERROR, or 0 */
-		int failing;       /* number of those that are active */
+		int failing; /* number of active FAULT_HOMES_ERROR */
 	} nodes[SIM_NODES_MAX];
 };
 

@@ -23,6 +23,9 @@
 
 static_assert((int)HOME_ENTRY_ID_SIZE == (int)HOME_ID_SIZE, "they are the same IDs");
 
+/* A fact of an entry that has its rank from HOME_JOB_STAMP. */
+#define FACT_STAMPED "stamped"
+
 /* The worker uses only root, job and cluster_homes, because the set may be closed meanwhile. */
 struct home_disk {
 	struct upstream_set *set;
@@ -80,10 +83,11 @@ static bool name_cluster_home(const struct home_disk *disk, struct home_entry *e
 
 /* An entry that cannot be read is left out, and is then found when it is used. The homes that a
  * "cluster" server had before the table have no order, so the largest leads. */
-static bool read_entry(const struct home_disk *disk, const char *id, bool is_first_listing,
+static bool read_entry(struct home_disk *disk, const char *id, bool is_first_listing,
                        struct home_entry *ret)
 {
 	const bool is_withheld = text_starts_with(id, HOME_WITHHELD_PREFIX);
+	char value[HOME_FACT_SIZE];
 	char entry[PATH_MAX];
 	bool has_user;
 
@@ -100,9 +104,14 @@ static bool read_entry(const struct home_disk *disk, const char *id, bool is_fir
 	    (!has_user && !name_cluster_home(disk, ret)))
 		return false;
 	if (home_entry_rank_by_size(entry, is_first_listing && !has_user) != 0 ||
-	    home_entry_rank(entry, &ret->rank) != 0 || ret->rank == 0)
+	    home_entry_rank(entry, &ret->rank) != 0) {
+		disk->job.has_gaps = true;
+		return false;
+	}
+	if (ret->rank == 0)
 		return false;
 	ret->has_removal = home_entry_read_removal(entry, &ret->removal_ms);
+	ret->is_unpacked = home_fact_read(entry, FACT_STAMPED, value) == 0;
 	if (ret->rank < 0 && disk->job.measures)
 		ret->bytes = home_entry_measure(entry);
 	return true;
@@ -165,6 +174,18 @@ static int list(struct home_disk *disk)
 	return error == 0 && disk->job.disk == 0 ? EBADMSG : error;
 }
 
+static void scan(struct home_disk *disk)
+{
+	char entry[PATH_MAX];
+
+	for (size_t i = 0; i < disk->job.n_entries; i++) {
+		struct home_entry *home = &disk->job.entries[i];
+
+		if (home_entry_rank(path_of(disk, home->id, entry), &home->rank) != 0)
+			home->rank = INT64_MAX;
+	}
+}
+
 /* Returns ENOENT unless the entry has the job's rank, or that is 0. */
 static int check_rank(const char *entry, int64_t expected)
 {
@@ -184,6 +205,8 @@ static int change_entry(struct home_disk *disk)
 	(void)path_of(disk, job->id, entry);
 	if (job->type == HOME_JOB_STAMP) {
 		error = home_entry_set_rank(entry, job->rank);
+		if (error == 0)
+			error = home_fact_create(entry, FACT_STAMPED, "1");
 		return error != 0 ? error : sync_directory(entry);
 	}
 	if (job->type == HOME_JOB_BRING_BACK)
@@ -205,9 +228,15 @@ static void work(void *arg)
 	struct path_io_mark mark;
 
 	path_io_enter(&mark, disk->root);
-	disk->job.error = disk->job.type == HOME_JOB_LIST ? list(disk) : change_entry(disk);
-	if (disk->job.error == 0 && disk->job.type != HOME_JOB_LIST)
-		disk->job.error = sync_directory(disk->root);
+	if (disk->job.type == HOME_JOB_LIST) {
+		disk->job.error = list(disk);
+	} else if (disk->job.type == HOME_JOB_SCAN) {
+		scan(disk);
+	} else {
+		const int error = change_entry(disk);
+
+		disk->job.error = error != 0 ? error : sync_directory(disk->root);
+	}
 	path_io_leave(&mark);
 }
 

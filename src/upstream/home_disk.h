@@ -34,12 +34,16 @@ struct home_entry {
 	int64_t removal_ms; /* its HOME_FACT_REMOVAL, or else the Unix time of its creation */
 	bool has_removal;   /* it has that fact */
 	bool is_renamed;    /* set aside or withheld, so no server uses it */
+	bool is_unpacked;   /* it was made from a pack, so its rank is that original's generation */
 	int64_t bytes;      /* of its files if the rank is negative and they were measured */
 };
 
 enum home_job_type {
 	/* List the entries that are not discarded, and find the disk's ID. */
 	HOME_JOB_LIST,
+	/* Find out which of job.entries have files, given only their IDs. The rank of each becomes
+	 * 0 if it is known to have none. */
+	HOME_JOB_SCAN,
 	/* Rename an entry, so that its files are kept but no server starts in it. Unless the rank
 	 * is 0, the entry must have it. */
 	HOME_JOB_SET_ASIDE,
@@ -63,7 +67,8 @@ struct home_job {
 
 	int error;     /* 0 or an errno value, which is ENOENT if there is no such entry */
 	uint64_t disk; /* never 0; it is created if the directory has none */
-	struct home_entry *entries; /* the caller frees them with free() */
+	bool has_gaps; /* HOME_JOB_LIST has left out an entry that it could not read */
+	struct home_entry *entries; /* done frees them with free() */
 	size_t n_entries;
 };
 

@@ -269,9 +269,7 @@ def test_single_node(history, tmp_path):
     wait_for_notes(visit(history.bob, history.node), "first of bob")
     assert run(visit(history.cy, history.node), LOAD).startswith("ok none")
 
-    # The disk survives the next loss, with a home that is newer than any pack.
-    save(visit(history.bob, history.node), "second of bob")
-    wait_packed([history.node], "second of bob")
+    # The disk survives the next loss, with a home that has had no time to be packed.
     save(visit(history.bob, history.node), "kept by bob")
     history.node.stop(drain=False)
     for part in pathlib.Path(history.node.data).iterdir():

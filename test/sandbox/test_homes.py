@@ -2,6 +2,7 @@
 
 import contextlib
 import hashlib
+import itertools
 import json
 import os
 import pathlib
@@ -25,6 +26,7 @@ UNKNOWN = "may have earlier files"
 RESTORED = r"restored from a copy made at \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC"
 LOST = r"before \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC are lost"
 SET_ASIDE = "were set aside"
+UNRECORDED = "could not record"
 LOAD = "result = open('notes').read() if os.path.exists('notes') else 'none'"
 CACHE = "os.makedirs('.cache/tool', exist_ok=True); open('.cache/tool/index', 'w')"
 DAY_S = 86400
@@ -35,11 +37,11 @@ REFUSED_PROGRAM = 107
 needs_landlock = pytest.mark.skipif(KERNEL_ABI < 2, reason="this kernel has no Landlock ABI 2")
 
 
-def cluster(n_nodes, **more_states):
+def cluster(n_nodes, **more_servers):
     """Return an unstarted cluster. The server a has an instance per session, and u one per user."""
     lab = Gateway(n_nodes)
     _, entry = prepare_hostile_server(lab)
-    more = {name: entry(state=state) for name, state in more_states.items()}
+    more = {name: entry(**settings) for name, settings in more_servers.items()}
     rewrite(lab, a=entry(state="session"), u=entry(state="user"), **more)
     return lab
 
@@ -93,9 +95,9 @@ def wait_for_copy(lab, holder, text):
     )
 
 
-def count_rows(node):
+def count_rows(node, table="homes"):
     limits = {limit["name"]: limit["in_use"] for limit in node.wait_status()["limits"]}
-    return limits.get("table_homes_rows", 0)
+    return limits.get(f"table_{table}_rows", 0)
 
 
 def wait_for_rows(lab, n_rows):
@@ -170,8 +172,8 @@ def replace_holder(node, name):
 
 @pytest.fixture(name="three", scope="module")
 def three_nodes():
-    with cluster(3) as lab:
-        yield lab.serve("a", "u")
+    with cluster(3, strict={"env": {"STRICT_OUTPUT": "1"}}) as lab:
+        yield lab.serve("a", "u", "strict")
 
 
 @needs_landlock
@@ -250,6 +252,21 @@ def test_node_with_the_files_is_drained(three, server):
     assert pathlib.Path(copy["path"], "notes").read_text(encoding="utf-8") == "meanwhile"
 
 
+def test_schema_has_no_room_for_the_note(three):
+    """one call is refused with the note, and later results repeat it as text"""
+    first, second, _ = three.nodes
+    hal = team.User(first, "hal").initialize()
+    save(hal, "of hal", "strict")
+    first.admin("drain")
+    hal.node = second
+    refusal, repetition = (run(hal, LOAD, "strict") for _ in range(2))
+    first.admin("drain", "--cancel")
+    assert ABSENT in refusal
+    assert repetition.startswith("ok none")
+    assert ABSENT in repetition
+    wait_for_notes(hal, "of hal", "strict")
+
+
 def test_disk_fails_for_a_moment(three):
     """a home that cannot be read is not taken for lost"""
     first, second, _ = three.nodes
@@ -265,6 +282,33 @@ def test_disk_fails_for_a_moment(three):
     assert run(visit(erin, second), LOAD) == "ok of erin"
 
 
+def test_first_write_cannot_be_recorded(three):
+    """a result says so if the node cannot find out whether the call has written files"""
+    first = three.nodes[0]
+    gus = team.User(first, "gus").initialize()
+    rank = pathlib.Path(run(gus, "result = os.getcwd()").removeprefix("ok ")).with_name("rank")
+    rank.touch()  # reading it as a link fails
+    assert UNRECORDED in run(gus, "open('notes', 'w').write('of gus')")
+    rank.unlink()
+    wait_until(lambda: run(gus, LOAD) == "ok of gus", WAIT_TIMEOUT_S, "the home is recorded")
+
+
+def test_table_replaces_the_search(three):
+    """once all members have reported, they are no longer asked about a new user's files"""
+    first, second, _ = three.nodes
+    numbers = itertools.count()
+
+    def leaves_no_claim():
+        user = team.User(first, f"newcomer{next(numbers)}").initialize()
+        save(user, "of a newcomer")
+        text = run(visit(user, second), "result = os.getcwd()")
+        entry = pathlib.Path(text.removeprefix("ok ")).parent
+        assert (entry / "home/notes").exists()
+        return not (entry.parent / ".claims" / entry.name).is_symlink()
+
+    wait_until(leaves_no_claim, WAIT_TIMEOUT_S, "no search")
+
+
 def test_node_with_the_files_is_down(three):
     """a new session is told, also after the others restart, and a removal reaches the node later"""
     first, second, third = three.nodes
@@ -273,9 +317,14 @@ def test_node_with_the_files_is_down(three):
     save(alex, "of the first alex")
     for text in "of dave", "of the first alex":
         wait_for_copy(three, first, text)
+    fay = team.User(first, "fay").initialize()
+    for _ in range(20):
+        assert run(fay, LOAD) == "ok none"
+    save(fay, "at the last moment")
     for node in three.nodes:
         node.kill9()
     start(second, third)
+    assert ABSENT in run(visit(fay, second), LOAD)
     session = visit(dave, second)
     text = run(session, LOAD)
     assert text.startswith("ok none")
@@ -346,7 +395,7 @@ def test_disk_is_lost_and_turns_up():
 
 def test_home_of_a_cluster_server():
     """the server starts elsewhere at once with a note, returns, and gets the copy after a loss"""
-    with cluster(3, c="cluster") as lab:
+    with cluster(3, c={"state": "cluster"}) as lab:
         lab.serve("a", "u", "c")
         alice = team.User(lab.nodes[0], "alice").initialize()
         save(alice, "of the team", "c")
@@ -438,6 +487,7 @@ def test_homes_without_ranks():
         # This makes 0.11.0 store a rank, as its sweep does, but it compares nothing.
         assert [home["status"] for home in homes(third, "alice")] == ["has files"]
         plant(third, "ben", "of ben", 1)
+        plant(third, "zoe", "of zoe", 1)
         plant(first, "gone", "of a removed user", 1)
         first.admin("user", "remove", "gone")
         wait_until(lambda: "of a removed user" not in notes(first), WAIT_TIMEOUT_S, "the deletion")
@@ -459,13 +509,12 @@ def test_homes_without_ranks():
         (copy,) = homes(second, "alice")
         assert (copy["server"], copy["status"]) == ("a", "set aside")
         assert "less" in notes(second)
-        assert any(node.log.grep("user:alice has files on several nodes") for node in lab.nodes)
+        assert any(node.log.grep("user:amy has files on several nodes") for node in lab.nodes)
 
-        # The home of ben was recorded without being used. No node has looked at that of zoe yet.
+        # The home of ben was recorded without being used. That of zoe had no known user then.
         wait_for_rows(lab, 4)
         zoe = team.User(first, "zoe")
         third.stop()
-        plant(third, "zoe", "of zoe", 1)
         sessions = {"of ben": (visit(ben, first), ABSENT), "of zoe": (visit(zoe, first), UNKNOWN)}
         for session, note in sessions.values():
             text = run(session, LOAD)
@@ -546,6 +595,63 @@ def test_restore_loses_a_removal():
             assert run(team.User(node, name).initialize(), LOAD) == "ok none"
         node.admin("home", "clear", home["id"])
         assert notes(node) == ["of the next gina"]
+
+
+def test_only_a_pack_shows_a_lost_removal():
+    """after a restore, nobody gets the pack or the home of a name's earlier holder"""
+
+    def save_and_stop(users, prefix):
+        for user in users:
+            save(user, f"{prefix} {user.name}")
+        wait_until(
+            lambda: all(packs_with(node, f"{prefix} {user.name}") for user in users),
+            WAIT_TIMEOUT_S,
+            "the packs",
+        )
+        node.stop(drain=False)
+
+    with cluster(1) as lab:
+        (node,) = lab.serve("a", "u").nodes
+        root = pathlib.Path(node.data, "homes")
+        backup, kept = (pathlib.Path(lab.directory, name) for name in ("backup", "kept"))
+        users = [team.User(node, name).initialize() for name in ("gina", "ida")]
+        save_and_stop(users, "of the first")
+        shutil.copytree(root, kept, symlinks=True)
+        lab.serve("a", "u")
+        (of_gina,) = homes(node, "gina")
+        shutil.rmtree(kept / of_gina["id"])
+        node.admin("backup", backup)
+        save_and_stop([replace_holder(node, user.name) for user in users], "of the next")
+        for pack in packs_with(node, "of the next"):
+            shutil.copy(pack, kept / ".packs")
+        node.wipe()
+        node.admin("restore", backup)
+        shutil.move(kept, root)
+        lab.serve("a", "u")
+        node.admin("key", "reinstate")
+        wait_until(lambda: count_rows(node, "home_deletions") == 2, WAIT_TIMEOUT_S, "the report")
+
+        for user in users:
+            session = visit(user, node)
+            text = run(session, LOAD)
+            assert text.startswith("ok none")
+            assert re.search(LOST, text)
+            save(session, "new")
+            assert run(visit(user, node), LOAD).startswith("ok new")
+        assert notes(node) == ["new", "new", "of the first ida"]
+
+
+def test_removal_after_the_clock_was_set_back():
+    """a second removal of a name counts although the clock shows an earlier time"""
+    with cluster(1) as lab:
+        clock = pathlib.Path(lab.directory, "clock")
+        lab.settings.update(LD_PRELOAD=lab.preloadable("libwallclock.so"), WALLCLOCK=str(clock))
+        (node,) = lab.serve("a", "u").nodes
+        team.User(node, "kim")
+        save(replace_holder(node, "kim"), "of the second kim")
+        clock.write_text("-600", encoding="ascii")
+        assert run(replace_holder(node, "kim"), LOAD) == "ok none"
+        wait_until(lambda: not notes(node), WAIT_TIMEOUT_S, "the deletion")
 
 
 def test_removal_and_clearing():

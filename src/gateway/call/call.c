@@ -144,7 +144,7 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 		end_span(call);
 	placement_lookup_cancel(&call->lookup);
 	policy_query_cancel(&call->policy_query);
-	call->awaits_home = false;
+	home_hold_cancel(&call->home_hold);
 	gateway_call_clear_input(call);
 	if (next != CALL_BEGINNING && next != CALL_RUNNING) {
 		placement_leave(call->admission, call->admission_round);
@@ -173,7 +173,8 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 
 bool gateway_call_is_at_provider(const struct gateway_call *call)
 {
-	return call->state == CALL_RUNNING && call->policy_query == NULL && !call->awaits_home;
+	return call->state == CALL_RUNNING && call->policy_query == NULL &&
+	       !home_hold_is_pending(&call->home_hold);
 }
 
 void gateway_call_enter(struct gateway_call *call, enum call_state next)

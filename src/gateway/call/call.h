@@ -186,8 +186,8 @@ struct gateway_call {
 	/* Set while a RUNNING call waits for a permit to start or to deliver its result; owned. */
 	struct policy_query *policy_query;
 
-	/* A RUNNING call has its response, and waits while placement_holds_results(). */
-	bool awaits_home;
+	/* Pending while a RUNNING call has its response, but must not send it yet. */
+	struct home_hold home_hold;
 
 	/* The provider still holds a pointer to the call, whatever its state (late_outcome.h). */
 	bool awaits_late_outcome;
@@ -267,7 +267,7 @@ struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_sessi
 void gateway_call_enter(struct gateway_call *call, enum call_state next);
 
 /* Return whether the call is in CALL_RUNNING and its provider holds it. It may instead be waiting
- * for policy_query, or have awaits_home set. */
+ * for policy_query or home_hold. */
 bool gateway_call_is_at_provider(const struct gateway_call *call);
 /* Like gateway_call_enter(), for a call that its provider has finished or given back. */
 void gateway_call_set_state(struct gateway_call *call, enum call_state next);

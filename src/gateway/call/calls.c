@@ -8,7 +8,6 @@
 #include "gateway/call/call.h"
 #include "gateway/call/deadline.h"
 #include "gateway/call/eviction.h"
-#include "gateway/call/execute.h"
 #include "gateway/call/forward.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/input.h"
@@ -216,18 +215,12 @@ static void release_slow_call(struct gateway_call *call, void *arg)
 		                               status_text(ST_FENCED));
 }
 
-static void check_home(struct gateway_call *call, void *)
-{
-	gateway_call_check_home(call);
-}
-
 void calls_tick(struct gateway *gw)
 {
 	int64_t now_us = frontend_now_us(gw->frontend);
 
 	backlog_flush(gw);
 	gateway_call_for_each(gw, close_stale_relays, &now_us);
-	gateway_call_for_each(gw, check_home, NULL);
 	if (frontend_is_rejecting(gw->frontend))
 		gateway_call_for_each(gw, release_slow_call, NULL);
 	gateway_call_check_deadlines(gw, now_us - gw->calls->last_tick_us);

@@ -21,6 +21,8 @@
 #include "gateway/placement/policy.h"
 #include "gateway/telemetry/telemetry.h"
 #include "lib/base/json_text.h"
+#include "mcp/note.h"
+#include "mcp/payload.h"
 #include "upstream/catalog.h"
 
 /* Per call and node. The instance stays if another call restarts it before it has been moved, so a
@@ -46,22 +48,50 @@ static void check_response(struct gateway_call *call)
 	policy_hook_ask(call, buf_view(&call->response), on_result_decision);
 }
 
+/* The call has run, so the note never turns its result into an error. */
+static void add_unrecorded_note(struct gateway_call *call)
+{
+	static const char note[] =
+	    "Note: the gateway could not record where this server keeps its files. If its node "
+	    "fails, they may be missing without another note.";
+	const struct catalog_entry *entry = call->invocation.entry;
+	json_auto_t *result = NULL;
+	json_auto_t *noted = NULL;
+	struct bytes_view text;
+	enum note_room room;
+
+	if (entry->kind != CATALOG_TOOL ||
+	    !payload_find(buf_view(&call->response), "result", &text))
+		return;
+	result = payload_new(text);
+	if (result == NULL || !note_fits_result(result))
+		return;
+	room = note_find_room(entry->definition);
+	noted = note_needs_error(result, room) ? note_add_text(result, note)
+	                                       : note_add(result, note, room);
+	if (noted == NULL)
+		return;
+	buf_reset(&call->response);
+	rpc_put_result(&call->response, call->id, payload_bytes(noted));
+}
+
+static void on_home_hold_end(struct home_hold *hold, bool is_recorded)
+{
+	struct gateway_call *call = CONTAINER_OF(hold, struct gateway_call, home_hold);
+
+	if (!is_recorded)
+		add_unrecorded_note(call);
+	check_response(call);
+}
+
 static void on_response(struct gateway_call *call)
 {
-	placement_on_result(call->admission);
-	call->awaits_home = placement_holds_results(call->admission);
-	if (call->awaits_home)
+	call->home_hold.on_end = on_home_hold_end;
+	call->home_hold.is_write = !call->retryable;
+	if (placement_hold_response(call->admission, &call->home_hold))
 		gateway_call_clear_input(call);
 	else
 		check_response(call);
-}
-
-void gateway_call_check_home(struct gateway_call *call)
-{
-	if (!call->awaits_home || placement_holds_results(call->admission))
-		return;
-	call->awaits_home = false;
-	check_response(call);
 }
 
 static void on_result(struct call *c, struct bytes_view result)
@@ -189,6 +219,8 @@ static void start_provider(struct gateway_call *call)
 	struct provider *provider = call->invocation.entry->provider;
 
 	call->dispatched_us = client_span_start(call->gateway, &call->invocation);
+	if (!call->retryable)
+		placement_on_write(call->admission);
 	provider->start(provider, &call->invocation);
 }
 

@@ -7,7 +7,4 @@
 /* Start executing the call on this node, with the provider of its catalog entry. */
 void gateway_call_dispatch(struct gateway_call *call);
 
-/* Go on with a response that has waited for its home, if it now may. Call it on every tick. */
-void gateway_call_check_home(struct gateway_call *call);
-
 #endif

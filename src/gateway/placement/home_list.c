@@ -121,8 +121,10 @@ bool home_list_update(struct home_list *list, const struct home_entry *seen)
 		if (known->rank == seen->rank && known->is_renamed == seen->is_renamed &&
 		    has_name(list, at, &seen->name))
 			return has_renamed;
-		if (known->rank == seen->rank)
+		if (known->rank == seen->rank) {
 			entry.bytes = known->bytes;
+			entry.is_unpacked = known->is_unpacked;
+		}
 		list->n--;
 		memmove(&list->entries[at], &list->entries[at + 1], (list->n - at) * sizeof entry);
 	}

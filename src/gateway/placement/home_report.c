@@ -64,6 +64,10 @@ struct home_report {
 	int64_t packs_due_us;
 	bool has_failed; /* the latest listing or loading did */
 	bool is_complete;
+	bool has_gaps;           /* in the latest listing */
+	bool is_judged;          /* has_reported is about that listing */
+	bool has_reported;       /* see struct home_member; it disregards a full table */
+	int64_t removals_due_us; /* when to look for lost removals */
 	json_t *nameless;   /* has the keys ID and OWNER of each home without a server; owned */
 	json_t *principals; /* that have yet to be tried on those, or NULL; owned */
 
@@ -128,17 +132,22 @@ static void check_later(struct home_report *report, const struct home_name *name
 
 /* --- What is here ---------------------------------------------------------------------------- */
 
-/* The launcher withholds a home that was made after a removal which the cluster has lost. */
+/* Return whether an entry or pack was made after a removal that a restore has lost. The launcher
+ * withholds such a home. */
+static bool shows_lost_removal(const struct home_report *report, const char *owner,
+                               int64_t removal_ms, bool has_removal)
+{
+	const int64_t age_ms = frontend_agreed_wall_ms(report->gateway->frontend) - removal_ms;
+
+	return has_removal && age_ms < HOME_REMOVAL_KNOWN_MS &&
+	       removal_ms > upstream_set_find_removal(report->gateway->config.upstreams, owner);
+}
+
 static bool is_of_present_user(const struct home_report *report, const char *owner,
                                int64_t removal_ms, bool has_removal)
 {
-	const int64_t known_ms =
-	    upstream_set_find_removal(report->gateway->config.upstreams, owner);
-	const int64_t age_ms = frontend_agreed_wall_ms(report->gateway->frontend) - removal_ms;
-
-	if (removal_ms <= known_ms)
-		return removal_ms == known_ms;
-	return !has_removal || age_ms >= HOME_REMOVAL_KNOWN_MS;
+	return removal_ms >= upstream_set_find_removal(report->gateway->config.upstreams, owner) &&
+	       !shows_lost_removal(report, owner, removal_ms, has_removal);
 }
 
 static bool is_present(const struct home_report *report, const struct home_entry *entry)
@@ -151,7 +160,18 @@ static const struct home_entry *find_entry(const struct home_report *report,
 {
 	const struct home_entry *entry = home_list_find(&report->list, name, rank);
 
-	return entry != NULL && is_present(report, entry) ? entry : NULL;
+	if (entry == NULL || home_table_withholds(report->table, name->owner, entry->rank))
+		return NULL;
+	return is_present(report, entry) ? entry : NULL;
+}
+
+/* No server may run in an entry that is withheld, or whose deletion would take its writes along. */
+static bool has_forbidden_entry(const struct home_report *report, const struct home_name *name)
+{
+	const struct home_entry *entry = home_list_find(&report->list, name, 0);
+
+	return entry != NULL && (home_table_withholds(report->table, name->owner, entry->rank) ||
+	                         home_table_covers_entry(report->table, name, entry->rank));
 }
 
 static void note_entry(struct home_report *report, const struct home_entry *seen)
@@ -181,7 +201,7 @@ static bool is_pack_of(const struct home_report *report, const struct pack_info 
 		return false;
 	if (pack->server[0] == '\0' && strcmp(pack->entry, id) != 0)
 		return false;
-	if (pack->time_ms < home_table_find_lost_removal(report->table, pack->owner))
+	if (home_table_withholds(report->table, pack->owner, pack->rank))
 		return false;
 	return is_of_present_user(report, pack->owner, pack->removal_ms, pack->has_removal) &&
 	       !home_table_covers_pack(report->table, name, pack->removal_ms, pack->generation);
@@ -243,6 +263,7 @@ static void gather_table_facts(const struct home_report *report, const struct ho
 	facts->self = home_table_self(table);
 	facts->now_ms = frontend_agreed_wall_ms(report->gateway->frontend);
 	facts->is_cluster_wide = !home_owner_is_user(name->owner);
+	facts->is_table_whole = home_table_is_whole(table);
 	facts->has_row = home_table_find(table, name, &plan->stored);
 	facts->is_original_gone = home_table_is_gone(table, plan->stored.original.disk);
 	facts->is_copy_gone = home_table_is_gone(table, plan->stored.copy.disk);
@@ -250,10 +271,17 @@ static void gather_table_facts(const struct home_report *report, const struct ho
 	facts->is_holder_gone = holder == NULL || holder->disk != plan->stored.original.disk;
 }
 
+/* See home_facts.generation. pack is the newest one, or NULL. */
+static uint64_t find_generation(const struct home_entry *entry, const struct pack_info *pack)
+{
+	if (pack != NULL && pack->rank == entry->rank)
+		return pack->generation;
+	return entry->is_unpacked ? (uint64_t)entry->rank : 0;
+}
+
 static void gather_disk_facts(const struct home_report *report, const struct home_use *use,
                               struct plan *plan)
 {
-	const char *node = upstream_set_node_name(report->gateway->config.upstreams);
 	struct home_facts *facts = &plan->facts;
 
 	plan->entry = find_entry(report, &use->name, 0);
@@ -261,6 +289,7 @@ static void gather_disk_facts(const struct home_report *report, const struct hom
 	if (plan->entry != NULL) {
 		facts->rank = plan->entry->rank;
 		facts->bytes = plan->entry->bytes;
+		facts->generation = find_generation(plan->entry, plan->pack);
 	}
 	if (facts->has_row && facts->rank != plan->stored.rank)
 		plan->renamed = find_entry(report, &use->name, plan->stored.rank);
@@ -269,8 +298,6 @@ static void gather_disk_facts(const struct home_report *report, const struct hom
 		return;
 	facts->pack_ms = plan->pack->time_ms;
 	facts->pack_generation = plan->pack->generation;
-	facts->is_pack_own = plan->entry != NULL && strcmp(plan->pack->node, node) == 0 &&
-	                     strcmp(plan->pack->entry, plan->entry->id) == 0;
 }
 
 static void name_user(struct plan *plan)
@@ -287,15 +314,19 @@ static void make_plan(const struct home_report *report, const struct home_use *u
 {
 	const struct home_entry *deleted = find_deleted(report, &use->name);
 
-	*ret = (struct plan){.facts = {.is_wanted = use->is_wanted,
-	                               .is_unwarned = use->is_unwarned,
-	                               .is_confirmed = use->is_confirmed}};
+	*ret =
+	    (struct plan){.facts = {.is_wanted = use->is_wanted, .is_unwarned = use->is_unwarned}};
 	gather_table_facts(report, &use->name, ret);
 	gather_disk_facts(report, use, ret);
 	ret->row = ret->stored;
 	if (deleted != NULL) {
 		ret->entry = deleted;
 		ret->step = HOME_STEP_DISCARD;
+		return;
+	}
+	if (has_forbidden_entry(report, &use->name)) {
+		ret->entry = home_list_find(&report->list, &use->name, 0);
+		ret->step = HOME_STEP_SET_ASIDE;
 		return;
 	}
 	ret->step = home_rules_decide(&ret->facts, &ret->row);
@@ -454,7 +485,7 @@ static void note_original(const struct task *task)
 static void on_set_aside(struct task *task, const struct home_job *job)
 {
 	struct home_report *report = task->report;
-	const struct home_entry *known = find_entry(report, &task->row.name, 0);
+	const struct home_entry *known = home_list_find(&report->list, &task->row.name, 0);
 
 	if (known != NULL && job->error == 0) {
 		struct home_entry renamed = *known;
@@ -543,12 +574,13 @@ static void start_task(struct home_report *report, const struct home_use *use,
 enum home_wait home_report_advance(struct home_report *report, const struct home_use *use)
 {
 	const struct task *task = find_task(report, &use->name);
+	const bool is_forbidden = has_forbidden_entry(report, &use->name);
 	struct plan plan;
 
 	if (task != NULL && task->state == TASK_ON_DISK)
 		return HOME_WAIT_DETACHED;
 	if (!is_ready(report) || (task != NULL && task->state == TASK_FAILED))
-		return HOME_WAIT_NONE;
+		return is_forbidden ? HOME_WAIT_DETACHED : HOME_WAIT_NONE;
 	make_plan(report, use, &plan);
 	if (plan.step == HOME_STEP_NONE)
 		return HOME_WAIT_NONE;
@@ -566,9 +598,9 @@ enum home_wait home_report_advance(struct home_report *report, const struct home
 		return HOME_WAIT_ATTACHED;
 	}
 	/* A home that is only to be renamed can serve until its instances leave. */
-	if (is_in_use(report, &use->name))
-		return plan.step == HOME_STEP_SET_ASIDE ? HOME_WAIT_NONE : HOME_WAIT_DETACHED;
-	if (task == NULL)
+	if (plan.step == HOME_STEP_SET_ASIDE && !is_forbidden && is_in_use(report, &use->name))
+		return HOME_WAIT_NONE;
+	if (task == NULL && !is_in_use(report, &use->name))
 		start_task(report, use, &plan);
 	return HOME_WAIT_DETACHED;
 }
@@ -591,16 +623,35 @@ static void check_homes(struct home_report *report, unsigned limit)
 	}
 }
 
-/* Other nodes may have packs of the name's earlier holder, and cannot know of the removal. */
-static void report_lost_removal(const struct home_report *report, const struct home_entry *entry)
+static void on_lost_removal_written(void *arg, enum status st)
 {
-	const char *owner = entry->name.owner;
+	struct home_report *report = arg;
 
-	if (!is_present(report, entry) &&
-	    entry->removal_ms >
-	        upstream_set_find_removal(report->gateway->config.upstreams, owner) &&
-	    entry->removal_ms > home_table_find_lost_removal(report->table, owner))
-		home_table_record_lost_removal(report->table, owner, entry->removal_ms);
+	if (st != ST_OK && st != ST_LIMIT)
+		report->removals_due_us = now_us(report) + RETRY_US;
+}
+
+static void report_if_lost(struct home_report *report, const char *owner, int64_t removal_ms,
+                           bool has_removal)
+{
+	if (shows_lost_removal(report, owner, removal_ms, has_removal))
+		home_table_record_lost_removal(report->table, owner, removal_ms,
+		                               on_lost_removal_written, report);
+}
+
+/* Any node may have files of the name's earlier holder, and cannot know of the removal. */
+static void report_lost_removals(struct home_report *report)
+{
+	const struct pack_info *pack = NULL;
+
+	report->removals_due_us = INT64_MAX;
+	for (size_t i = 0; i < report->list.n; i++) {
+		const struct home_entry *entry = &report->list.entries[i];
+
+		report_if_lost(report, entry->name.owner, entry->removal_ms, entry->has_removal);
+	}
+	while ((pack = pack_store_next(packs_of(report), NULL, pack)) != NULL)
+		report_if_lost(report, pack->owner, pack->removal_ms, pack->has_removal);
 }
 
 static void begin_recheck(struct home_report *report)
@@ -610,15 +661,11 @@ static void begin_recheck(struct home_report *report)
 	report->needs_recheck = false;
 	report->is_checking_rows = true;
 	report->cursor = (struct home_name){0};
-	for (size_t i = 0; i < report->list.n; i++) {
+	for (size_t i = 0; i < report->list.n; i++)
 		check_later(report, &report->list.entries[i].name);
-		report_lost_removal(report, &report->list.entries[i]);
-	}
 	while ((pack = pack_store_next(packs_of(report), NULL, pack)) != NULL) {
-		struct home_name name;
+		const struct home_name name = copy_name_of(pack);
 
-		memcpy(name.owner, pack->owner, sizeof name.owner);
-		memcpy(name.server, pack->server, sizeof name.server);
 		check_later(report, &name);
 	}
 }
@@ -750,6 +797,9 @@ static void on_listed(struct home_job *job)
 		report->listing_due_us = now_us(report) + period_us(report) / 6;
 	} else {
 		report->disk_id = job->disk;
+		report->removals_due_us = 0;
+		report->has_gaps = job->has_gaps;
+		report->is_judged = false;
 		for (size_t i = 0; i < job->n_entries; i++) {
 			struct home_entry *entry = &job->entries[i];
 			const struct home_entry *known =
@@ -880,6 +930,27 @@ int64_t home_report_find_rank(const struct home_report *report, const struct hom
 	           : entry->rank;
 }
 
+bool home_report_is_settled(const struct home_report *report, const struct home_use *use)
+{
+	struct plan plan;
+
+	if (!is_ready(report))
+		return false;
+	make_plan(report, use, &plan);
+	return plan.step != HOME_STEP_WRITE;
+}
+
+bool home_report_has_writes(struct home_report *report, const struct home_name *name)
+{
+	const struct queue *bucket = bucket_of(report, name);
+
+	QUEUE_EACH (const struct home_use, use, bucket, link) {
+		if (use->writes > 0 && home_names_equal(&use->name, name))
+			return true;
+	}
+	return false;
+}
+
 bool home_report_is_writing(const struct home_report *report, const struct home_name *name)
 {
 	const struct task *task = find_task(report, name);
@@ -944,12 +1015,29 @@ static void end_rests(struct home_report *report)
 	}
 }
 
+static bool is_idle(const struct home_report *report)
+{
+	return !report->needs_refresh && !report->is_listing && !report->is_checking_rows &&
+	       json_object_size(report->nameless) == 0 &&
+	       json_object_size(report->unchecked) == 0 && report->n_running == 0;
+}
+
+/* Only a search can find a home that is unreadable, or whose server is still unknown. */
+static void judge_listing(struct home_report *report)
+{
+	json_auto_t *nameless = find_nameless(report);
+
+	report->is_judged = true;
+	report->has_reported = !report->has_gaps && json_object_size(nameless) == 0;
+}
+
 void home_report_tick(struct home_report *report)
 {
 	if (report->disk == NULL ||
 	    (report->started_us == 0 && !upstream_set_has_homes(report->gateway->config.upstreams)))
 		return;
-	home_table_tick(report->table, report->disk_id);
+	home_table_tick(report->table, report->disk_id,
+	                report->has_reported && report->full_us == 0);
 	if (!home_table_is_used(report->table))
 		return;
 	if (report->started_us == 0)
@@ -959,15 +1047,18 @@ void home_report_tick(struct home_report *report)
 	watch_room(report);
 	if (!is_ready(report))
 		return;
+	if (now_us(report) >= report->removals_due_us)
+		report_lost_removals(report);
 	if (report->needs_recheck)
 		begin_recheck(report);
 	recognize_homes(report);
 	check_rows(report);
 	check_homes(report, HOMES_PER_TICK);
-	if (!report->needs_refresh && !report->is_listing && !report->is_checking_rows &&
-	    json_object_size(report->nameless) == 0 && json_object_size(report->unchecked) == 0 &&
-	    report->n_running == 0)
-		report->is_complete = true;
+	if (!is_idle(report))
+		return;
+	report->is_complete = true;
+	if (!report->is_judged && queue_empty(&report->resting))
+		judge_listing(report);
 }
 
 struct home_report *home_report_new(struct gateway *gw, struct uv_loop_s *loop)

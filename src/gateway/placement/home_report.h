@@ -51,10 +51,10 @@ struct home_use {
 	struct home_name name;
 	char id[HOME_ENTRY_ID_SIZE]; /* set by home_report_probe() */
 	bool is_attached;            /* a process may run in the home, so it cannot be changed */
+	unsigned writes;             /* its calls that may be writing files that nobody has seen */
 	/* See struct home_facts. */
 	bool is_wanted;
 	bool is_unwarned;
-	bool is_confirmed;
 };
 
 /* What must happen before a call can run in a home. */
@@ -64,7 +64,7 @@ enum home_wait {
 	HOME_WAIT_DETACHED, /* work on the home, which begins once no instance is attached */
 };
 
-/* Let the report see use->is_attached, until it is removed. use is borrowed. */
+/* Let the report see use->is_attached and use->writes, until it is removed. use is borrowed. */
 void home_report_add_use(struct home_report *report, struct home_use *use);
 void home_report_remove_use(struct home_report *report, struct home_use *use);
 
@@ -76,8 +76,13 @@ CHECKED bool home_report_probe(struct home_report *report, const struct provider
 int64_t home_report_find_rank(const struct home_report *report, const struct home_name *name);
 
 /* Start the next step for the home, if there is one and it can start. Call this again until it
- * returns HOME_WAIT_NONE, which it also does for a while after a step has failed. */
+ * returns HOME_WAIT_NONE, which it also does for a while after a step has failed, unless the
+ * home is deleted or withheld. */
 enum home_wait home_report_advance(struct home_report *report, const struct home_use *use);
+/* Return whether the report is ready, and has nothing to write about the home. */
+bool home_report_is_settled(const struct home_report *report, const struct home_use *use);
+/* Return whether any use of the home has writes. */
+bool home_report_has_writes(struct home_report *report, const struct home_name *name);
 /* Return whether the home's row is being written. */
 bool home_report_is_writing(const struct home_report *report, const struct home_name *name);
 /* Return whether the report cannot take steps yet, but soon will. */

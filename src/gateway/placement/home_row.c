@@ -132,25 +132,29 @@ bool home_row_decode(const struct table_row *stored, struct home_row *ret)
 	       cursor_text16(&c, ret->user, sizeof ret->user) == ST_OK;
 }
 
+enum member_flag { IS_RETIRED = 1, HAS_REPORTED = 2 };
+
 void home_member_encode(const struct home_member *member, struct buf *out)
 {
 	buf_u64(out, member->disk);
 	buf_u64(out, member->process);
-	buf_u8(out, member->is_retired);
+	buf_u8(out,
+	       (member->is_retired ? IS_RETIRED : 0) | (member->has_reported ? HAS_REPORTED : 0));
 }
 
 bool home_member_decode(const struct table_row *stored, struct home_member *ret)
 {
 	struct cursor c = cursor_of(stored->value.at, stored->value.len);
-	uint8_t is_retired;
+	uint8_t flags;
 
 	*ret = (struct home_member){.revision = stored->revision};
 	if (stored->key.len >= sizeof ret->name || cursor_u64(&c, &ret->disk) != ST_OK ||
-	    cursor_u64(&c, &ret->process) != ST_OK || cursor_u8(&c, &is_retired) != ST_OK)
+	    cursor_u64(&c, &ret->process) != ST_OK || cursor_u8(&c, &flags) != ST_OK)
 		return false;
 	memcpy(ret->name, stored->key.at, stored->key.len);
 	ret->id = home_member_id(ret->name);
-	ret->is_retired = is_retired != 0;
+	ret->is_retired = (flags & IS_RETIRED) != 0;
+	ret->has_reported = (flags & HAS_REPORTED) != 0;
 	return true;
 }
 

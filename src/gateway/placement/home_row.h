@@ -66,8 +66,9 @@ struct home_member {
 	char name[HOME_NODE_SIZE];
 	uint32_t id; /* home_member_id() of the name */
 	uint64_t disk;
-	uint64_t process; /* its latest, which may have ended */
-	bool is_retired;  /* an operator is removing it */
+	uint64_t process;  /* its latest, which may have ended */
+	bool is_retired;   /* an operator is removing it */
+	bool has_reported; /* that process has found a row for each of its homes */
 	uint64_t revision;
 };
 

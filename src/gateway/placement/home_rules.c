@@ -72,7 +72,7 @@ static enum home_step import(const struct home_facts *facts, struct home_row *ro
 {
 	replace_original(row, facts->self, facts->rank, facts->now_ms);
 	row->former_rank = 0;
-	row->is_provisional = !facts->is_unwarned && !facts->is_confirmed;
+	row->is_provisional = !facts->is_unwarned && !facts->is_table_whole;
 	row->imported_bytes = (uint32_t)MIN(facts->bytes, (int64_t)UINT32_MAX);
 	return HOME_STEP_WRITE;
 }
@@ -159,11 +159,21 @@ static bool has_original(const struct home_facts *facts, const struct home_row *
 	return facts->rank == row->rank;
 }
 
+/* A table from a backup does not know the originals since then, and may have fallen back on a pack
+ * before their nodes had reported them. */
+static bool is_newer_than_restored_pack(const struct home_facts *facts, const struct home_row *row)
+{
+	return row->loss == HOME_LOSS_RESTORED && facts->generation < row->generation &&
+	       (int64_t)facts->generation > MAX(row->loss_generation, row->former_rank);
+}
+
 /* A row that was made from a pack does not know the rank of the home that was packed. */
 static bool has_turned_up(const struct home_facts *facts, const struct home_row *row)
 {
 	if (!row->may_return || facts->rank == 0)
 		return false;
+	if (is_newer_than_restored_pack(facts, row))
+		return true;
 	return row->former_rank == 0 ? facts->rank < row->rank : facts->rank == row->former_rank;
 }
 
@@ -216,7 +226,7 @@ static enum home_step decide_on_own(const struct home_facts *facts, struct home_
 	if (has_original(facts, row)) {
 		if (row->claimant != 0)
 			return HOME_STEP_COMPARE;
-		if (!row->is_packed && !(row->is_provisional && facts->is_confirmed))
+		if (!row->is_packed && !(row->is_provisional && facts->is_table_whole))
 			return HOME_STEP_NONE;
 		row->is_packed = row->is_provisional = false;
 		return HOME_STEP_WRITE;
@@ -258,8 +268,7 @@ static enum home_step decide_on_gone(const struct home_facts *facts, struct home
 {
 	const bool is_copy_here = row->copy.disk == facts->self.disk;
 	/* The table is from a backup, and this entry has become the original since. */
-	const bool is_later_original =
-	    facts->rank != 0 && facts->is_pack_own && facts->pack_generation > row->generation;
+	const bool is_later_original = facts->generation > row->generation;
 
 	if (has_original(facts, row) || (facts->has_renamed_original && !row->is_packed)) {
 		if (home_rules_is_lost(row))
@@ -270,7 +279,7 @@ static enum home_step decide_on_gone(const struct home_facts *facts, struct home
 		return HOME_STEP_WRITE;
 	}
 	if (is_later_original) {
-		row->generation = facts->pack_generation;
+		row->generation = facts->generation;
 		replace_original(row, facts->self, facts->rank, facts->now_ms);
 		return HOME_STEP_WRITE;
 	}
@@ -286,8 +295,8 @@ static enum home_step decide_on_gone(const struct home_facts *facts, struct home
 	return HOME_STEP_WRITE;
 }
 
-/* The homes of a "cluster" server are never compared by a search, so their rows stay provisional.
- * Only a home from before the table has a negative rank. */
+/* No search keeps the ranks of a "cluster" server's homes in order. Only a home from before the
+ * table has a negative rank. */
 static bool overrules(const struct home_facts *facts, const struct home_row *row)
 {
 	return row->is_provisional && facts->rank < row->rank &&

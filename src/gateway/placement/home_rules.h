@@ -1,14 +1,14 @@
 /* Decides what a node does next about one home, from its row (home_table.h) and from what the node
  * has. Performs no I/O.
  *
- *   no row            An entry with files becomes the original. Failing that, a pack does.
- *   original here     If it is packed or renamed, it is put in place once an instance needs it. If
- * it is missing then, it counts as gone. original away     Nothing changes. A home that is used
- * meanwhile is the row's stand-in. original gone     The same entry on another disk takes over,
- * else the copy, else any pack. Without one the files are lost, and the next home with files
- * becomes the original. it turns up       It wins at once over a successor that is still packed.
- * Otherwise its node claims the row, and the successor's node gives that back unless its files have
- * changed.
+ *   no row          An entry with files becomes the original. Failing that, a pack does.
+ *   original here   If it is packed or renamed, it is put in place once an instance needs it.
+ *                   If it is missing then, it counts as gone.
+ *   original away   Nothing changes. A home that is used meanwhile is the row's stand-in.
+ *   original gone   The same entry on another disk takes over, else the copy, else any pack.
+ *                   Without one, the files are lost, and the next home becomes the original.
+ *   it turns up     It wins at once over a successor that is still packed. Otherwise its node
+ *                   claims the row, and gets it back unless the successor's files have changed.
  *
  * No rule deletes files unless a deletion names them. Whenever a rule takes files out of the
  * model's sight, the row records what it must be told. */
@@ -28,23 +28,23 @@ struct home_facts {
 	int64_t now_ms; /* the agreed Unix time */
 	bool is_cluster_wide;
 
+	bool is_table_whole; /* see home_table_is_whole() */
 	bool has_row;
 	bool is_original_gone;
 	bool is_copy_gone;   /* also if there is none */
 	bool is_holder_gone; /* the original's member no longer has its disk, though another may */
 
-	int64_t rank;              /* of the entry that servers use here, or 0 if it has no files */
-	int64_t bytes;             /* see struct home_entry */
+	int64_t rank;        /* of the entry that servers use here, or 0 if it has no files */
+	int64_t bytes;       /* see struct home_entry */
+	uint64_t generation; /* in which that entry is known to have been the original, or 0 */
 	bool has_renamed_original; /* another entry here has the row's rank */
 
 	/* The newest pack here. Its time is 0 if there is none. */
 	int64_t pack_ms;
 	uint64_t pack_generation;
-	bool is_pack_own; /* it was made from that entry */
 
-	bool is_wanted;    /* an instance runs here or is about to, and rank has been read for it */
-	bool is_unwarned;  /* it wrote the entry's first files while no others were known */
-	bool is_confirmed; /* all members have just answered that none has a lower rank */
+	bool is_wanted;   /* an instance runs here or is about to, and rank has been read for it */
+	bool is_unwarned; /* it wrote the entry's first files while no others were known */
 };
 
 enum home_step {

@@ -458,14 +458,6 @@ int64_t home_search_found_rank(const struct home_search *search)
 	return search->choice.original.rank;
 }
 
-bool home_search_confirms(const struct home_search *search, int64_t rank)
-{
-	const size_t n_members = members_of(search->finder)->n;
-
-	return rank != 0 && rank == search->choice.original.rank && n_members > 0 &&
-	       search->n_answers >= n_members;
-}
-
 /* --- The finder ------------------------------------------------------------------------------ */
 
 struct home_finder *home_finder_new(struct gateway *gw, struct placement_policy *policy,

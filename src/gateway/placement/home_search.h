@@ -57,8 +57,6 @@ void home_search_note_rank(struct home_search *search, int64_t rank);
 
 /* Return the rank of the original, or 0 if none was found. */
 int64_t home_search_found_rank(const struct home_search *search);
-/* Return whether all members have answered, and the original has this rank. */
-bool home_search_confirms(const struct home_search *search, int64_t rank);
 /* Return the process that should run the instance, or 0 if its files make no difference or their
  * nodes cannot take it. If that is `avoid`, it is disregarded until the next search. */
 uint64_t home_search_choose(struct home_search *search, uint64_t avoid);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "gateway/core/state.h"
 #include "gateway/frontend/members.h"
@@ -43,6 +44,7 @@ struct home_table {
 	struct replica_request membership_query;
 	int64_t membership_due_us;
 
+	bool is_whole;
 	uint64_t strangers;   /* a digest of the serving processes that are not on record */
 	int64_t strangers_us; /* when it last changed */
 };
@@ -112,6 +114,11 @@ bool home_table_is_current(const struct home_table *table)
 	       frontend_is_serving(frontend_of(table));
 }
 
+bool home_table_is_whole(const struct home_table *table)
+{
+	return table->is_whole && home_table_is_used(table);
+}
+
 uint64_t home_table_count_changes(const struct home_table *table)
 {
 	return table->changes;
@@ -178,12 +185,14 @@ static struct home_name name_without_server(const char *owner)
 	return name;
 }
 
-int64_t home_table_find_lost_removal(const struct home_table *table, const char *owner)
+/* A rank is the time of the home's first files, or negative if that is long ago. */
+bool home_table_withholds(const struct home_table *table, const char *owner, int64_t rank)
 {
 	const struct home_name name = name_without_server(owner);
 	bool is_named;
+	const int64_t lost_ms = (int64_t)read_deletions(table, &name, 0, &is_named);
 
-	return (int64_t)read_deletions(table, &name, 0, &is_named);
+	return rank < lost_ms && lost_ms > find_removal(table, &name);
 }
 
 static bool decode_live(const struct home_table *table, const struct table_row *stored,
@@ -287,9 +296,8 @@ static bool is_on_record(const struct home_table *table, uint64_t process)
 	return false;
 }
 
-bool home_table_awaits_member(struct home_table *table)
+static uint64_t digest_strangers(const struct home_table *table)
 {
-	const int64_t now_us = frontend_now_us(frontend_of(table));
 	uint64_t serving[MEMBERS_MAX];
 	const size_t n = frontend_peer_list(frontend_of(table), serving, MEMBERS_MAX);
 	uint64_t strangers = 0;
@@ -298,6 +306,14 @@ bool home_table_awaits_member(struct home_table *table)
 		if (!is_on_record(table, serving[i]))
 			strangers ^= serving[i];
 	}
+	return strangers;
+}
+
+bool home_table_awaits_member(struct home_table *table)
+{
+	const int64_t now_us = frontend_now_us(frontend_of(table));
+	const uint64_t strangers = digest_strangers(table);
+
 	if (strangers != table->strangers)
 		table->strangers_us = now_us;
 	table->strangers = strangers;
@@ -392,14 +408,16 @@ void home_table_delete(struct home_table *table, const struct home_name *name, i
 	write_deletion(table, name, &deletion, done, arg);
 }
 
-void home_table_record_lost_removal(struct home_table *table, const char *owner, int64_t removal_ms)
+/* A time from a fast clock must not withhold the homes that are made from now on. */
+void home_table_record_lost_removal(struct home_table *table, const char *owner, int64_t removal_ms,
+                                    home_write_cb done, void *arg)
 {
 	const struct home_name name = name_without_server(owner);
+	const struct home_deletion record = {
+	    .rank = removal_ms, .generation = (uint64_t)MIN(removal_ms, now_ms(table))};
 
-	write_deletion(
-	    table, &name,
-	    &(struct home_deletion){.rank = removal_ms, .generation = (uint64_t)removal_ms}, NULL,
-	    NULL);
+	if (!home_table_covers_entry(table, &name, removal_ms))
+		write_deletion(table, &name, &record, done, arg);
 }
 
 static void write_record(const struct home_table *table, const struct home_member *record,
@@ -452,17 +470,21 @@ static void update_record(struct home_table *table, const struct home_member *re
 	write_record(table, record, action, on_record_written, table);
 }
 
-static void record_disk(struct home_table *table, uint64_t disk)
+static void record_disk(struct home_table *table, uint64_t disk, bool has_reported)
 {
 	const char *name = upstream_set_node_name(table->gateway->config.upstreams);
 	const struct home_member *stored = home_table_find_member(table, home_member_id(name));
 	struct home_member record = {.disk = disk,
 	                             .process = frontend_process_id(frontend_of(table)),
+	                             .has_reported = has_reported,
 	                             .revision = stored == NULL ? 0 : stored->revision};
 
 	table->self = (struct home_place){home_member_id(name), disk};
-	if (stored != NULL && stored->disk == disk && stored->process == record.process)
-		return;
+	if (stored != NULL && stored->disk == disk && stored->process == record.process) {
+		if (stored->has_reported == has_reported)
+			return;
+		record.is_retired = stored->is_retired;
+	}
 	(void)snprintf(record.name, sizeof record.name, "%s", name);
 	update_record(table, &record, TABLE_PUT);
 }
@@ -496,7 +518,29 @@ static void on_confirmed(struct replica_request *request, const struct ipc_reply
 	table->is_confirmed = reply->outcome == IPC_CONFIRMED;
 }
 
-void home_table_tick(struct home_table *table, uint64_t disk)
+static bool have_all_reported(const struct home_table *table)
+{
+	for (size_t i = 0; i < table->membership.n; i++) {
+		const struct home_member *member =
+		    home_table_find_member(table, home_member_id(table->membership.names[i]));
+
+		if (member == NULL || !member->has_reported)
+			return false;
+	}
+	return table->membership.n > 0 && digest_strangers(table) == 0 &&
+	       is_on_record(table, frontend_process_id(frontend_of(table)));
+}
+
+static void update_wholeness(struct home_table *table)
+{
+	if (table->is_whole == have_all_reported(table))
+		return;
+	table->is_whole = !table->is_whole;
+	table->changes++;
+	table->ops.on_change(table->ops.arg, NULL);
+}
+
+void home_table_tick(struct home_table *table, uint64_t disk, bool has_reported)
 {
 	struct frontend *f = frontend_of(table);
 	const int64_t now_us = frontend_now_us(f);
@@ -513,7 +557,8 @@ void home_table_tick(struct home_table *table, uint64_t disk)
 		frontend_query_node(f, &table->membership_query, TO_NODE_MEMBERS, NULL, 0);
 	}
 	if (disk != 0 && home_table_is_current(table))
-		record_disk(table, disk);
+		record_disk(table, disk, has_reported);
+	update_wholeness(table);
 }
 
 struct home_table *home_table_new(struct gateway *gw, struct home_table_ops ops)

@@ -41,6 +41,10 @@ struct home_table *home_table_of(const struct gateway *gw);
 bool home_table_is_used(const struct home_table *table);
 /* Return whether it does, and this node serves and has caught up with it. */
 bool home_table_is_current(const struct home_table *table);
+/* Return whether every member has reported all of its homes, so that one without a row has no
+ * files. That is not so while a node starts, or has homes that it cannot name, read or find room
+ * for. */
+bool home_table_is_whole(const struct home_table *table);
 /* Return a number that changes whenever a row, a member or a deletion does. */
 uint64_t home_table_count_changes(const struct home_table *table);
 
@@ -71,6 +75,9 @@ bool home_table_covers_pack(const struct home_table *table, const struct home_na
 /* Return whether a deletion names the entry of this home that has this rank. */
 bool home_table_covers_entry(const struct home_table *table, const struct home_name *name,
                              int64_t rank);
+/* Return whether the owner's home or pack with this rank had files before a removal that a restore
+ * has lost. The name may have another holder now, so those files are kept but never used. */
+bool home_table_withholds(const struct home_table *table, const char *owner, int64_t rank);
 
 /* --- Writing. Each done may be NULL. --------------------------------------------------------- */
 
@@ -115,20 +122,18 @@ bool home_table_next_name(const struct home_table *table, struct home_name *name
 /* Return whether a node has just begun to serve, and has yet to record its disk. */
 bool home_table_awaits_member(struct home_table *table);
 
-/* Record that a disk has a home of this owner that was made after a removal at the Unix time
- * removal_ms, which a restore has lost. */
-void home_table_record_lost_removal(struct home_table *table, const char *owner,
-                                    int64_t removal_ms);
-/* Return the latest such time, or 0. Earlier packs are those of a removed user, and are not used.
+/* Record that a disk has a home or pack of this owner that was made after a removal at the Unix
+ * time removal_ms, which a restore has lost. Does nothing, and never calls done, if that is known.
  */
-int64_t home_table_find_lost_removal(const struct home_table *table, const char *owner);
+void home_table_record_lost_removal(struct home_table *table, const char *owner, int64_t removal_ms,
+                                    home_write_cb done, void *arg);
 
 /* Start following the tables. Call it while the gateway opens. */
 struct home_table *home_table_new(struct gateway *gw, struct home_table_ops ops);
 /* Free the table, after the HTTP thread has ended. */
 void home_table_free(struct home_table *table);
 /* Catch up, keep this node's disk on record unless that is 0, and drop the records that have ended.
- * Call it on every tick of a node that may have homes. */
-void home_table_tick(struct home_table *table, uint64_t disk);
+ * has_reported is as in struct home_member. Call it on every tick of a node that may have homes. */
+void home_table_tick(struct home_table *table, uint64_t disk, bool has_reported);
 
 #endif

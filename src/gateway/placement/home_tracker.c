@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
@@ -15,11 +16,11 @@
 enum {
 	PAUSE_US = 1000000, /* between two looks at the disk that no event calls for */
 	AVOID_US = 5000000,
-	PROMPT_CHECKS = 16, /* calls of an instance after which its home is checked at once */
-	LATE_CHECKS = 3,    /* after a call, for a server that writes in the background */
+	SCAN_PAUSE_MAX_US = 64 * PAUSE_US, /* from then on, the report's listings suffice */
+	HOLD_US = 5000000,
+	BRIEF_HOLD_US = 200000, /* after a hold has ended without a record */
 	VISITS_PER_TICK = 256,
 	UPDATES_PER_TICK = 4, /* for which no call waits */
-	CHECKS_PER_TICK = 16, /* likewise */
 };
 
 struct home_trackers {
@@ -31,6 +32,13 @@ struct home_trackers {
 	const struct home_tracker_ops *ops;
 	struct queue all; /* least recently visited first */
 	size_t n;
+
+	struct home_disk *disk; /* owned; only scans, so that they wait for no other job */
+	uint64_t scans;         /* that have begun; each covers all homes that were waiting */
+	bool is_scanning;
+	struct queue unscanned; /* the trackers that wait for the next scan */
+	struct queue scanning;  /* those in the running one */
+	struct queue holds;
 };
 
 struct home_tracker {
@@ -45,11 +53,15 @@ struct home_tracker {
 	bool is_probed; /* the latest look at the disk has succeeded */
 	int64_t probed_us;
 	int64_t created_us;
-	unsigned calls;
-	unsigned checks_left;
-	int64_t unread_until_us; /* results wait so long for a disk that has failed */
-	bool has_first_files;    /* the call that wrote them has yet to leave */
-	bool expects_no_files;   /* the instance was last told that no node has any, and had none */
+	struct queue scan_link; /* in trackers->unscanned or ->scanning, or unlinked */
+	size_t scan_index;      /* in the entries of the running scan */
+	uint64_t needed_scan;   /* that of the latest hold */
+	uint64_t empty_scan;    /* the latest that has found no files */
+	int64_t scanned_us;
+	int64_t scan_pause_us; /* until the next one that no hold needs, or 0 for never */
+	bool is_failing;       /* the latest hold has ended without a record */
+	bool has_first_files;  /* the call that wrote them has yet to leave */
+	bool expects_no_files; /* the instance was last told that no node has any */
 	uint64_t avoided;
 	int64_t avoided_until_us;
 	/* home_table_count_changes() when the original was found here with nothing to do, or 0. */
@@ -90,7 +102,7 @@ static struct view look(const struct home_tracker *tracker)
 
 	view.has_row = home_table_is_used(trackers->table) &&
 	               home_table_find(trackers->table, &tracker->use.name, &view.row);
-	if (tracker->search == NULL)
+	if (tracker->search == NULL || home_table_is_whole(trackers->table))
 		return view;
 	found = home_search_found_rank(tracker->search);
 	view.follows_search = !view.has_row || home_rules_is_lost(&view.row);
@@ -231,7 +243,6 @@ static enum home_wait advance(struct home_tracker *tracker, bool is_staying)
 		tracker->expects_no_files = false;
 	if (view.rank == 0 || is_here(tracker, &view))
 		use->is_unwarned = false;
-	use->is_confirmed = view.needs_search && home_search_confirms(tracker->search, view.rank);
 	use->is_wanted = is_staying && tracker->is_probed && !has_better_node(tracker, &view);
 	wait = home_report_advance(trackers->report, use);
 	if (view.needs_search && !home_report_is_writing(trackers->report, &use->name))
@@ -326,11 +337,11 @@ void home_tracker_inform(struct home_tracker *tracker, const struct affinity_key
 	const struct home_status status = find_status(tracker, &view);
 
 	if (!tracker->use.is_attached && tracker->search == NULL)
-		tracker->checks_left = LATE_CHECKS; /* it starts without a call */
+		tracker->scan_pause_us = PAUSE_US; /* it starts without a call */
 	tracker->use.is_attached = true;
-	if (view.rank == 0 && status.presence == HOME_NOWHERE)
+	if (status.presence == HOME_NOWHERE)
 		tracker->expects_no_files = true;
-	else if (view.rank == 0 && tracker->checks_left == 0)
+	else if (view.rank == 0 && tracker->empty_scan >= tracker->needed_scan)
 		tracker->expects_no_files = false;
 	upstream_set_home_status(tracker->provider, key, &status);
 }
@@ -348,58 +359,12 @@ static void record_telling(const struct home_tracker *tracker, struct view *view
 	home_table_write(tracker->trackers->table, &view->row, NULL, NULL);
 }
 
-static void check_for_first_files(struct home_tracker *tracker)
-{
-	probe(tracker);
-	tracker->has_first_files = look(tracker).rank != 0;
-}
-
-/* A disk that is merely slow answers a repetition. */
-static bool is_still_unread(struct home_tracker *tracker)
-{
-	if (tracker->is_probed || now_us(tracker) >= tracker->unread_until_us)
-		return false;
-	check_for_first_files(tracker);
-	return !tracker->is_probed;
-}
-
-void home_tracker_on_result(struct home_tracker *tracker)
-{
-	if (look(tracker).rank != 0 || tracker->calls >= PROMPT_CHECKS)
-		return;
-	tracker->calls++;
-	check_for_first_files(tracker);
-	tracker->unread_until_us = tracker->is_probed ? 0 : now_us(tracker) + PAUSE_US;
-}
-
-bool home_tracker_holds_results(struct home_tracker *tracker)
-{
-	const struct home_trackers *trackers = tracker->trackers;
-	struct view view;
-	bool is_on_record;
-
-	if (!home_table_is_used(trackers->table))
-		return false;
-	if (is_still_unread(tracker))
-		return true;
-	view = look(tracker);
-	is_on_record = view.has_row && !home_rules_is_lost(&view.row);
-	if (view.rank == 0)
-		return false;
-	if (is_on_record && (is_here(tracker, &view) || !tracker->use.is_unwarned))
-		return false;
-	(void)advance(tracker, tracker->use.is_attached);
-	return home_report_is_writing(trackers->report, &tracker->use.name) ||
-	       home_report_is_starting(trackers->report);
-}
-
 bool home_tracker_on_call(struct home_tracker *tracker, const struct affinity_key *key)
 {
 	struct view view = look(tracker);
 
 	record_telling(tracker, &view, key);
-	if (view.rank == 0)
-		tracker->checks_left = LATE_CHECKS;
+	tracker->scan_pause_us = PAUSE_US;
 	if (!tracker->has_first_files)
 		return false;
 	tracker->has_first_files = false;
@@ -417,6 +382,171 @@ void home_tracker_on_detach(struct home_tracker *tracker)
 	tracker->settled_changes = 0;
 }
 
+/* --- Recording the first files --------------------------------------------------------------- */
+
+static bool has_files(const struct home_tracker *tracker)
+{
+	return home_report_find_rank(tracker->trackers->report, &tracker->use.name) != 0;
+}
+
+/* Return whether other nodes will tell the model of the files that this one has. Without the table,
+ * or without room in it, that is left to the search. */
+static bool are_files_recorded(struct home_tracker *tracker)
+{
+	const struct home_trackers *trackers = tracker->trackers;
+	const struct view view = look(tracker);
+	const bool has_original = view.has_row && !home_rules_is_lost(&view.row);
+
+	if (!home_table_is_used(trackers->table))
+		return true;
+	if (has_original && (is_here(tracker, &view) || !tracker->use.is_unwarned))
+		return true;
+	(void)advance(tracker, tracker->use.is_attached);
+	if (!home_report_is_settled(trackers->report, &tracker->use))
+		return false;
+	return view.has_row ? has_original : !home_table_is_whole(trackers->table);
+}
+
+static void request_scan(struct home_tracker *tracker)
+{
+	if (queue_empty(&tracker->scan_link))
+		queue_push(&tracker->trackers->unscanned, &tracker->scan_link);
+}
+
+static void end_hold(struct home_hold *hold, bool is_recorded)
+{
+	hold->tracker->is_failing = !is_recorded;
+	if (hold->is_write && hold->tracker->use.writes > 0)
+		hold->tracker->use.writes--;
+	home_hold_cancel(hold);
+	hold->on_end(hold, is_recorded);
+}
+
+static void start_scan(struct home_trackers *trackers);
+
+/* The end of one hold can cancel others. */
+static void review_holds(struct home_trackers *trackers)
+{
+	struct home_hold *hold;
+	struct queue waiting;
+
+	queue_init(&waiting);
+	queue_move_all(&trackers->holds, &waiting);
+	while ((hold = QUEUE_FIRST(struct home_hold, &waiting, link)) != NULL) {
+		struct home_tracker *tracker = hold->tracker;
+		const bool is_recorded = has_files(tracker) ? are_files_recorded(tracker)
+		                                            : tracker->empty_scan >= hold->scan;
+
+		if (is_recorded || now_us(tracker) >= hold->deadline_us) {
+			end_hold(hold, is_recorded);
+			continue;
+		}
+		queue_remove(&hold->link);
+		queue_push(&trackers->holds, &hold->link);
+		if (hold->scan > trackers->scans)
+			request_scan(tracker);
+	}
+	start_scan(trackers);
+}
+
+static void scan_for_hold(const struct home_hold *hold)
+{
+	if (!has_files(hold->tracker))
+		request_scan(hold->tracker);
+}
+
+/* A scan does not know whose files it sees, so only a probe, once for each home, reports them. */
+static void note_scan(struct home_tracker *tracker, bool may_have_files)
+{
+	if (may_have_files || !tracker->is_probed)
+		probe(tracker);
+	if (has_files(tracker))
+		tracker->has_first_files = true;
+	else if (tracker->is_probed)
+		tracker->empty_scan = tracker->trackers->scans;
+}
+
+static void on_scanned(struct home_job *job)
+{
+	struct home_trackers *trackers = job->arg;
+	struct home_tracker *tracker;
+
+	while ((tracker = QUEUE_FIRST(struct home_tracker, &trackers->scanning, scan_link)) !=
+	       NULL) {
+		queue_remove(&tracker->scan_link);
+		if (job->error == 0)
+			note_scan(tracker, job->entries[tracker->scan_index].rank != 0);
+	}
+	free(job->entries);
+	trackers->is_scanning = false;
+	review_holds(trackers);
+}
+
+static void start_scan(struct home_trackers *trackers)
+{
+	struct home_job job = {.type = HOME_JOB_SCAN, .done = on_scanned, .arg = trackers};
+
+	if (trackers->is_scanning || trackers->disk == NULL || queue_empty(&trackers->unscanned))
+		return;
+	QUEUE_EACH (struct home_tracker, tracker, &trackers->unscanned, scan_link)
+		tracker->scan_index = job.n_entries++;
+	job.entries = xcalloc(job.n_entries, sizeof *job.entries);
+	QUEUE_EACH (struct home_tracker, tracker, &trackers->unscanned, scan_link)
+		memcpy(job.entries[tracker->scan_index].id, tracker->use.id,
+		       sizeof tracker->use.id);
+	trackers->is_scanning = home_disk_run(trackers->disk, &job);
+	if (!trackers->is_scanning) {
+		free(job.entries);
+		return;
+	}
+	trackers->scans++;
+	queue_move_all(&trackers->unscanned, &trackers->scanning);
+}
+
+static void scan_if_due(struct home_tracker *tracker)
+{
+	if (tracker->scan_pause_us == 0 ||
+	    now_us(tracker) - tracker->scanned_us < tracker->scan_pause_us)
+		return;
+	tracker->scanned_us = now_us(tracker);
+	tracker->scan_pause_us *= 2;
+	if (tracker->scan_pause_us > SCAN_PAUSE_MAX_US)
+		tracker->scan_pause_us = 0;
+	if (!has_files(tracker))
+		request_scan(tracker);
+}
+
+/* A call that ends without a response stays counted, because the server may still be running it. */
+void home_tracker_on_write(struct home_tracker *tracker)
+{
+	if (!has_files(tracker))
+		tracker->use.writes++;
+}
+
+/* A read can show the files of a concurrent write, and must not do so before they are recorded. */
+static bool must_hold(struct home_tracker *tracker, const struct home_hold *hold)
+{
+	if (has_files(tracker))
+		return !are_files_recorded(tracker);
+	return hold->is_write ||
+	       home_report_has_writes(tracker->trackers->report, &tracker->use.name);
+}
+
+bool home_tracker_hold_response(struct home_tracker *tracker, struct home_hold *hold)
+{
+	struct home_trackers *trackers = tracker->trackers;
+
+	if (!must_hold(tracker, hold))
+		return false;
+	hold->tracker = tracker;
+	hold->scan = tracker->needed_scan = trackers->scans + 1;
+	hold->deadline_us = now_us(tracker) + (tracker->is_failing ? BRIEF_HOLD_US : HOLD_US);
+	queue_push(&trackers->holds, &hold->link);
+	scan_for_hold(hold);
+	start_scan(trackers);
+	return true;
+}
+
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
 struct home_tracker *home_tracker_new(struct home_trackers *trackers, struct provider *provider,
@@ -426,6 +556,7 @@ struct home_tracker *home_tracker_new(struct home_trackers *trackers, struct pro
 
 	*tracker = (struct home_tracker){.trackers = trackers, .provider = provider, .arg = arg};
 	tracker->created_us = now_us(tracker);
+	queue_init(&tracker->scan_link);
 	(void)snprintf(tracker->principal, sizeof tracker->principal, "%s", principal);
 	upstream_home_name(provider, tracker->principal, &tracker->use.name);
 	if (principal[0] != '\0')
@@ -440,20 +571,16 @@ void home_tracker_free(struct home_tracker *tracker)
 {
 	if (tracker == NULL)
 		return;
+	QUEUE_EACH (struct home_hold, hold, &tracker->trackers->holds, link) {
+		if (hold->tracker == tracker)
+			home_hold_cancel(hold);
+	}
+	queue_remove(&tracker->scan_link);
 	home_search_free(tracker->search);
 	home_report_remove_use(tracker->trackers->report, &tracker->use);
 	queue_remove(&tracker->link);
 	tracker->trackers->n--;
 	free(tracker);
-}
-
-static bool needs_check(struct home_tracker *tracker)
-{
-	if (tracker->checks_left == 0 || now_us(tracker) - tracker->probed_us < PAUSE_US)
-		return false;
-	if (look(tracker).rank != 0)
-		tracker->checks_left = 0;
-	return tracker->checks_left > 0;
 }
 
 static bool needs_attention(struct home_tracker *tracker)
@@ -475,27 +602,26 @@ static bool needs_attention(struct home_tracker *tracker)
 void home_trackers_tick(struct home_trackers *trackers)
 {
 	unsigned updates = 0;
-	unsigned checks = 0;
 
 	home_finder_tick(trackers->finder);
+	QUEUE_EACH (struct home_hold, hold, &trackers->holds, link)
+		scan_for_hold(hold);
+	review_holds(trackers);
 	if (!frontend_is_serving(trackers->gateway->frontend))
 		return;
 	for (size_t i = 0; i < trackers->n && i < VISITS_PER_TICK; i++) {
 		struct home_tracker *tracker =
 		    QUEUE_FIRST(struct home_tracker, &trackers->all, link);
 
-		if (updates == UPDATES_PER_TICK || checks == CHECKS_PER_TICK)
+		if (updates == UPDATES_PER_TICK)
 			break;
 		queue_remove(&tracker->link);
 		queue_push(&trackers->all, &tracker->link);
-		if (needs_check(tracker)) {
-			checks++;
-			tracker->checks_left--;
-			probe(tracker);
-		}
+		scan_if_due(tracker);
 		if (needs_attention(tracker) && trackers->ops->on_due(tracker->arg))
 			updates++;
 	}
+	start_scan(trackers);
 }
 
 struct home_finder *home_trackers_finder(const struct home_trackers *trackers)
@@ -503,8 +629,8 @@ struct home_finder *home_trackers_finder(const struct home_trackers *trackers)
 	return trackers->finder;
 }
 
-struct home_trackers *home_trackers_new(struct gateway *gw, struct placement_policy *policy,
-                                        struct home_report *report,
+struct home_trackers *home_trackers_new(struct gateway *gw, struct uv_loop_s *loop,
+                                        struct placement_policy *policy, struct home_report *report,
                                         const struct home_tracker_ops *ops)
 {
 	struct home_trackers *trackers = xcalloc(1, sizeof *trackers);
@@ -516,12 +642,24 @@ struct home_trackers *home_trackers_new(struct gateway *gw, struct placement_pol
 	    .table = home_report_table(report),
 	    .finder = home_finder_new(gw, policy, report, on_search_complete),
 	    .ops = ops};
+	if (gw->config.upstreams != NULL)
+		trackers->disk = home_disk_open(gw->config.upstreams, loop);
 	queue_init(&trackers->all);
+	queue_init(&trackers->unscanned);
+	queue_init(&trackers->scanning);
+	queue_init(&trackers->holds);
 	return trackers;
+}
+
+void home_trackers_close(struct home_trackers *trackers)
+{
+	home_disk_close(trackers->disk);
+	trackers->disk = NULL;
 }
 
 void home_trackers_free(struct home_trackers *trackers)
 {
+	home_trackers_close(trackers);
 	home_finder_free(trackers->finder);
 	free(trackers);
 }

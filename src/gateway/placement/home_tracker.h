@@ -1,10 +1,13 @@
 /* Follows the files of one placement's user, or of a "cluster" server, so that its instance runs
  * where they are and the model is told when they are not. HTTP thread only.
  *
- * The home's row (home_table.h) says where that is. The disks are searched (home_search.h) only if
- * it cannot: the cluster does not use the table yet, the home has no row, or its row is
- * provisional. A home has no row while the table is full, and in the moment between its first file
- * and the commit.
+ * The home's row (home_table.h) says where that is, and a home without a row has no files. That
+ * holds only while home_table_is_whole(). Until then, the disks are searched (home_search.h) for a
+ * home whose row is missing or provisional.
+ *
+ * Most servers never write a file, so a home gets its row only with its first one. Until then, a
+ * worker *scans* the home after each call that may have written, and the response waits for that
+ * and for the row (home_hold.h). Further scans, ever less often, find what a server writes later.
  *
  * While the original's node is down, draining or full, the instance runs on the row's stand-in or
  * anywhere else. placement.c moves it back once it is idle. */
@@ -13,12 +16,14 @@
 
 #include <stdint.h>
 
+#include "gateway/placement/home_hold.h"
 #include "gateway/placement/home_report.h"
 #include "gateway/placement/home_search.h"
 
 struct affinity_key;
 struct home_tracker;
 struct home_trackers;
+struct uv_loop_s;
 
 /* Callbacks for the owner of a tracker. Each receives the arg of home_tracker_new(). */
 struct home_tracker_ops {
@@ -30,9 +35,11 @@ struct home_tracker_ops {
 };
 
 /* Create the state that a node's trackers share. The arguments are borrowed. */
-struct home_trackers *home_trackers_new(struct gateway *gw, struct placement_policy *policy,
-                                        struct home_report *report,
+struct home_trackers *home_trackers_new(struct gateway *gw, struct uv_loop_s *loop,
+                                        struct placement_policy *policy, struct home_report *report,
                                         const struct home_tracker_ops *ops);
+/* Stop using the disk, while the gateway closes. */
+void home_trackers_close(struct home_trackers *trackers);
 /* Free it, after all of its trackers. */
 void home_trackers_free(struct home_trackers *trackers);
 /* Look for new files and report what is due. Call it on every tick. */
@@ -64,11 +71,9 @@ enum home_wait home_tracker_prepare(struct home_tracker *tracker);
 /* Tell the instance for key, which is attached to this node, about its files. Call it on attaching
  * it, and before each call. */
 void home_tracker_inform(struct home_tracker *tracker, const struct affinity_key *key);
-/* Look for the first files of the home, because that instance has answered a call. */
-void home_tracker_on_result(struct home_tracker *tracker);
-/* Return whether results must wait until the table knows of those files. Other nodes would
- * otherwise present an empty home without a note, after the write has been acknowledged. */
-bool home_tracker_holds_results(struct home_tracker *tracker);
+/* Like placement_on_write() and placement_hold_response(), for that instance. */
+void home_tracker_on_write(struct home_tracker *tracker);
+CHECKED bool home_tracker_hold_response(struct home_tracker *tracker, struct home_hold *hold);
 /* Note that a call has left that instance, which may have written files. Returns true if that makes
  * the tracker due. */
 bool home_tracker_on_call(struct home_tracker *tracker, const struct affinity_key *key);

@@ -1,6 +1,7 @@
 """A compromised stdio upstream: its only tool, "run", executes the caller's Python statements.
 
-The result is "ok VALUE", where VALUE is the variable `result`, or "denied ERROR".
+The result is "ok VALUE", where VALUE is the variable `result`, or "denied ERROR". With STRICT_OUTPUT,
+it also has structured content, whose schema has no room for a note.
 """
 
 import ctypes
@@ -73,10 +74,15 @@ def respond(method, params):
     if method == "tools/list":
         # A file in its home would keep all of a user's instances on one node.
         directory = os.environ.get("TMPDIR", os.path.expanduser("~"))
+        tool = {"name": "run", "inputSchema": {"type": "object"}}
+        if "STRICT_OUTPUT" in os.environ:
+            tool["outputSchema"] = {"type": "object", "maxProperties": 0}
         with open(os.path.join(directory, "listed"), "w", encoding="utf-8"):
-            return {"tools": [{"name": "run", "inputSchema": {"type": "object"}}]}
+            return {"tools": [tool]}
     if method == "tools/call":
-        return {"content": [{"type": "text", "text": run(params["arguments"]["code"])}]}
+        structured = {"structuredContent": {}} if "STRICT_OUTPUT" in os.environ else {}
+        text = run(params["arguments"]["code"])
+        return {"content": [{"type": "text", "text": text}], **structured}
     return None
 
 

@@ -198,7 +198,8 @@ static void promote_entry(struct home_table *table, const json_t *query,
 		refuse(request, "the cluster has no record of an original for it to replace");
 	else if (home_table_covers_entry(table, &name, rank))
 		refuse(request, "it is being deleted");
-	else if (removal != NULL && json_integer_value(removal) != row.removal_ms)
+	else if (home_table_withholds(table, name.owner, rank) ||
+	         (removal != NULL && json_integer_value(removal) != row.removal_ms))
 		refuse(request, "it belongs to another holder of the user's name");
 	else
 		home_table_make_original(table, &row, (struct home_place){member->id, member->disk},

@@ -1,4 +1,4 @@
-/* What a node does about a home. test/sandbox/test_home_table.py covers whole clusters. */
+/* What a node does about a home. test/sandbox/test_homes.py covers whole clusters. */
 #include "testing.h"
 
 #include <stdlib.h>
@@ -76,7 +76,7 @@ TEST(imported_home_gives_way_to_a_lower_rank_until_it_is_confirmed)
 	expect(&later, &row, HOME_STEP_NONE);
 	assert_false(row.has_set_aside);
 
-	earlier.is_confirmed = true;
+	earlier.is_table_whole = true;
 	expect(&earlier, &row, HOME_STEP_WRITE);
 	expect(&earliest, &row, HOME_STEP_WRITE);
 	assert_int_equal(row.rank, RANK);
@@ -335,12 +335,27 @@ TEST(table_from_a_backup_learns_of_a_later_original)
 	struct home_facts facts = facts_at(second, 3000);
 	struct home_row row = copied_row();
 
-	facts.is_original_gone = facts.is_pack_own = true;
+	facts.is_original_gone = true;
 	facts.pack_ms = PACKED_MS;
-	facts.pack_generation = 3000;
+	facts.pack_generation = row.generation;
+	facts.generation = 3000;
 	expect(&facts, &row, HOME_STEP_WRITE);
 	assert_int_equal(row.rank, 3000);
 	assert_int_equal(row.loss, HOME_LOSS_NONE);
+}
+
+TEST(later_original_wins_over_a_pack_that_was_reported_first)
+{
+	struct home_facts facts = facts_at(third, 3000);
+	struct home_row row = restored_row();
+
+	row.loss_generation = 2000;
+	expect(&facts, &row, HOME_STEP_NONE);
+	facts.generation = 3000;
+	expect(&facts, &row, HOME_STEP_WRITE);
+	assert_int_equal(row.original.disk, third.disk);
+	assert_int_equal(row.rank, 3000);
+	assert_false(row.is_packed);
 }
 
 TEST(pack_without_a_row_gives_way_to_its_home)
