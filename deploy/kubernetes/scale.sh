@@ -84,9 +84,11 @@ hand_over() { # members
 		fail "not scaling down: cannot run a command in $set_name-0"
 	# shellcheck disable=SC2046 # one argument for each node
 	in_namespace exec "$set_name-0" -- erlmcp-admin home hand-over \
-		$(seq "$1" $((replicas - 1)) | sed "s/.*/erlmcp@$set_name-&.${name#*.}/") || [ $? = 2 ] ||
+		$(seq "$1" $((replicas - 1)) | sed "s/.*/erlmcp@$set_name-&.${name#*.}/") && return
+	[ $? = 2 ] ||
 		fail "not scaling down: users' files were not handed over. To leave them on the pods' volumes," \
 			"set ERLMCP_SKIP_HANDOVER=1"
+	echo "Those files are absent until the pod returns. To use their copies instead, run erlmcp-admin cluster leave NODE"
 }
 
 await_membership() { # members

@@ -3,7 +3,11 @@
 import functools
 import json
 import os
+import pathlib
+import re
+import shutil
 import subprocess
+import tempfile
 
 import yaml
 
@@ -11,6 +15,12 @@ import manifests
 from balancers import find_helm
 
 CHART = os.path.join(manifests.TOP, "deploy", "helm", "erlmcp")
+# A call of `lookup`, with the kind and the name.
+LOOKUP = re.compile(r'lookup "[^"]+" ("\w+") \S+ (\$\w+|\((?:[^()]|\([^()]*\))*\))')
+NOTES = """kind: Notes
+metadata: {name: notes}
+text: {{ tpl (.Files.Get "NOTES.txt") . | toJson }}
+"""
 
 
 def helm_template(values, namespace="staging", directory=CHART, anonymous=True):
@@ -40,10 +50,35 @@ def helm_template(values, namespace="staging", directory=CHART, anonymous=True):
     )
 
 
-def chart(values, namespace="staging"):
-    done = helm_template(values, namespace)
+def helm_upgrade(values, live):
+    """Like helm_template(), but the chart finds the objects `live` in the cluster.
+
+    The output also has the notes, as the `text` of an object of the kind Notes.
+    """
+    by_kind = {}
+    for one in live:
+        by_kind.setdefault(one["kind"], {})[one["metadata"]["name"]] = one
+    with tempfile.TemporaryDirectory(prefix="erlmcp-chart-") as name:
+        directory = shutil.copytree(CHART, pathlib.Path(name, "chart"))
+        (directory / "live.json").write_text(json.dumps(by_kind))
+        (directory / "templates/NOTES.txt").rename(directory / "NOTES.txt")
+        (directory / "templates/notes.yaml").write_text(NOTES)
+        for template in (directory / "templates").iterdir():
+            template.write_text(
+                LOOKUP.sub(
+                    r'dig \1 \2 dict ($.Files.Get "live.json" | fromJson)', template.read_text()
+                )
+            )
+        return helm_template(values, directory=directory)
+
+
+def objects_of(done):
     assert done.returncode == 0, done.stderr
     return [one for one in yaml.safe_load_all(done.stdout) if one]
+
+
+def chart(values, namespace="staging"):
+    return objects_of(helm_template(values, namespace))
 
 
 @functools.cache
@@ -73,7 +108,7 @@ def environment(workload):
     found = {}
     for one in container_of(workload)["env"]:
         value = one.get("value") or fields.get(
-            one["valueFrom"].get("fieldRef", {}).get("fieldPath")
+            one.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
         )
         if value:
             for name, earlier in found.items():

@@ -836,7 +836,8 @@ def test_operator():
         for rule in group["rules"]
         if "alert" in rule
     }
-    assert names == set(rules()) - {"ErlmcpQuorumSizeWrong"}, "run tools/chart.py --write"
+    own = {"ErlmcpBackupFailed", "ErlmcpBackupStale"}
+    assert names == set(rules()) - {"ErlmcpQuorumSizeWrong"} | own, "run tools/chart.py --write"
     wrapped = resources["network-partition-alerts"]
     assert {rule["alert"] for rule in wrapped["spec"]["groups"][0]["rules"]} == {
         "ErlangNodeDown",

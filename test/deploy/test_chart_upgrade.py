@@ -11,7 +11,14 @@ import yaml
 
 import manifests
 from host import previous_tree
-from rendered_chart import helm_template
+from rendered_chart import (
+    chart as current_chart,
+    environment,
+    find_object,
+    helm_template,
+    helm_upgrade,
+    objects_of,
+)
 
 CHART = os.path.join("deploy", "helm", "erlmcp")
 CREDENTIAL = {"auth": {"apiKeys": True}}
@@ -82,6 +89,60 @@ def test_reused_values_without_a_credential(tmp_path):
     shutil.copy(previous_tree() / CHART / "values.yaml", chart)
     assert "auth.allowAnonymous=true" in helm_template({}, directory=chart, anonymous=False).stderr
     assert "ERLMCP_MCP_ALLOW_ANONYMOUS" in helm_template({}, directory=chart).stdout
+
+
+def safeguards(objects):
+    """Return the settings of the audit log, the names of the backup's objects, and the notes."""
+    variables = environment(find_object("StatefulSet", "gw-erlmcp", objects))
+    return (
+        {name: value for name, value in variables.items() if "AUDIT" in name},
+        {one["kind"] for one in objects if one["metadata"]["name"] == "gw-erlmcp-backup"},
+        find_object("Notes", "notes", objects)["text"],
+    )
+
+
+def test_new_installation_keeps_its_defaults():
+    """it has an audit log and backups, also after upgrades and during a restore, unless they are turned off"""
+    installed = objects_of(helm_upgrade({}, []))
+    audit, backup, notes = safeguards(installed)
+    assert audit["ERLMCP_AUDIT_LOG"] == "/opt/erlmcp/data/audit.log"
+    assert "StatefulSet" in backup
+    assert "there is no audit log" not in notes
+    assert "there are no backups" not in notes
+    upgraded = objects_of(helm_upgrade({}, installed))
+    assert safeguards(upgraded) == safeguards(installed)
+    restoring = [one for one in upgraded if one["kind"] != "StatefulSet"]
+    assert safeguards(objects_of(helm_upgrade({}, restoring))) == safeguards(installed)
+
+    off = {"backup": {"enabled": False}, "settings": {"ERLMCP_AUDIT_LOG": ""}}
+    audit, backup, _ = safeguards(objects_of(helm_upgrade(off, upgraded)))
+    assert not audit
+    assert not backup
+
+
+def test_existing_release_keeps_its_values():
+    """it gets neither an audit log nor backups in any upgrade, until it follows the notes"""
+    live = objects_of(helm_template({}, directory=previous_tree() / CHART))
+    for _ in range(2):
+        live = objects_of(helm_upgrade({"backup": {"serviceAccount": {"create": True}}}, live))
+        audit, backup, notes = safeguards(live)
+        assert not audit
+        assert not backup
+        assert "Set settings.ERLMCP_AUDIT_LOG=" in notes
+        assert "Set backup.enabled=true" in notes
+    on = {"backup": {"enabled": True}, "settings": {"ERLMCP_AUDIT_LOG": "stdout"}}
+    audit, backup, _ = safeguards(objects_of(helm_upgrade(on, live)))
+    assert audit == {"ERLMCP_AUDIT_LOG": "stdout"}
+    assert "StatefulSet" in backup
+
+
+def test_changed_backup_volume():
+    """a change that Kubernetes would reject is refused with its fix, but another spelling of the size is not"""
+    live = current_chart({"backup": {"size": "1536Mi"}})
+    assert helm_upgrade({"backup": {"size": "1.5Gi"}}, live).returncode == 0
+    for change in {"size": "2Gi"}, {"size": "1536Mi", "storageClass": "remote"}:
+        done = helm_upgrade({"backup": change}, live)
+        assert "delete statefulset,pvc -l app=gw-erlmcp-backup" in done.stderr
 
 
 def test_documented_values(tmp_path):

@@ -22,6 +22,8 @@ from rendered_chart import (
     environment,
     find_object,
     helm_template,
+    helm_upgrade,
+    objects_of,
     rb010_chart,
 )
 
@@ -439,28 +441,34 @@ def test_invalid_values():
 
 @pytest.mark.needs("third-party program")
 def test_handover_before_scaling_down(tmp_path):
-    """a hook moves users' files off exactly the pods that stop, and only a failed handover ends the upgrade"""
-    live = shutil.copytree(CHART, tmp_path / "chart")
-    template = live / "templates" / "hand-over.yaml"
-    lookup = 'lookup "apps/v1" "StatefulSet" .Release.Namespace $members'
-    template.write_text(template.read_text().replace(lookup, 'dict "spec" (dict "replicas" 5)'))
+    """a hook moves users' files off exactly the pods that stop, and only one that is down may stay silent"""
+    stateful = find_object("StatefulSet", "gw-erlmcp", chart(EVERYTHING))
+    status = {"conditions": [{"type": "Ready", "status": "True"}]}
+    pods = [
+        {"kind": "Pod", "metadata": {"name": f"gw-erlmcp-{number}"}, "status": status}
+        for number in range(5)
+    ]
 
-    def hooks(**values):
-        done = helm_template({**EVERYTHING, **values}, directory=live)
-        assert done.returncode == 0, done.stderr
-        objects = filter(None, yaml.safe_load_all(done.stdout))
+    def hooks(running=5, **values):
+        objects = objects_of(helm_upgrade({**EVERYTHING, **values}, [stateful, *pods[:running]]))
         return [one for one in objects if one["metadata"]["name"] == "gw-erlmcp-hand-over"]
 
     assert not hooks(replicas=5)
     assert not hooks(replicas=3, skipHandover=True)
-    (job,) = hooks(replicas=3)
-    assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade"
-    assert job["spec"]["template"]["metadata"]["labels"]["app"] == "gw-erlmcp-apply"
+    (all_ready,), (one_down,) = hooks(replicas=3), hooks(4, replicas=3)
+    assert all_ready["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade"
+    assert all_ready["spec"]["template"]["metadata"]["labels"]["app"] == "gw-erlmcp-apply"
     stub = tmp_path / "erlmcp-admin"
     stub.write_text('#!/bin/sh\necho "$*"\nexit "$CODE"\n')
     stub.chmod(0o755)
     nodes = [f"erlmcp@gw-erlmcp-{n}.gw-erlmcp-members.staging.svc.k8s.example" for n in (3, 4)]
-    for code, expected in (0, 0), (1, 1), (2, 0):
+    for job, code, expected, advice in (
+        (all_ready, 0, 0, ""),
+        (all_ready, 1, 1, "skipHandover=true"),
+        (all_ready, 2, 1, "skipHandover=true"),
+        (one_down, 1, 1, "skipHandover=true"),
+        (one_down, 2, 0, "cluster leave NODE"),
+    ):
         done = subprocess.run(
             container_of(job)["command"][2:],
             env={**environment(job), "PATH": str(tmp_path), "CODE": str(code)},
@@ -470,6 +478,25 @@ def test_handover_before_scaling_down(tmp_path):
         )
         assert done.returncode == expected, done
         assert done.stdout.splitlines()[0].split() == ["home", "hand-over", *nodes]
+        assert advice in done.stdout
+
+
+@pytest.mark.needs("third-party program")
+@pytest.mark.parametrize(
+    "size, n_bytes, given",
+    [
+        ("10Gi", 10 << 30, {}),
+        ("1.5G", 1500_000_000, {"ERLMCP_AUDIT_LOG_FILES": 3}),
+        ("1Ti", 1 << 40, {}),
+    ],
+)
+def test_default_audit_log(size, n_bytes, given):
+    """the audit log and its two overflow logs are on the member's volume, and take up to a fifth of it"""
+    objects = chart({"persistence": {"size": size}, "settings": given})
+    config = settings(find_object("StatefulSet", "gw-erlmcp", objects))
+    assert config["audit_log"] == "/opt/erlmcp/data/audit.log"
+    fitting = n_bytes // 5 // (3 * (int(config["audit_log_files"]) + 1))
+    assert 0 <= min(fitting, 100 << 20) - int(config["audit_log_file_bytes"]) < 1024
 
 
 def test_replicas_only():
@@ -566,8 +593,11 @@ def test_ports():
     assert allowed("erlmcp-apply", "egress") == between | dns and not allowed(
         "erlmcp-apply", "ingress"
     )
+    assert allowed("erlmcp-backup", "egress") == between | dns
     assert allowed("erlmcp", "ingress") == between | {
-        ("erlmcp-apply", "TCP", port) for _, _, port in between
+        (client, "TCP", port)
+        for client in ("erlmcp-apply", "erlmcp-backup")
+        for _, _, port in between
     } | {
         (source, "TCP", http)
         for source in ("erlmcp-client", "erlmcp-haproxy", "monitoring,app.kubernetes.io/name")

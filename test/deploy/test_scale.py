@@ -1,10 +1,11 @@
-"""Tests scale.sh, rotate-cookie.sh and the chart's member.sh against stubs. test/kubernetes runs them on a cluster."""
+"""Tests scale.sh, rotate-cookie.sh and the chart's scripts against stubs. test/kubernetes runs them on a cluster."""
 
 import contextlib
 import json
 import os
 import pathlib
 import subprocess
+import tarfile
 import tempfile
 
 from lab import TOP
@@ -12,6 +13,7 @@ from lab import TOP
 SCALE = os.path.join(TOP, "deploy", "kubernetes", "scale.sh")
 ROTATE = os.path.join(TOP, "deploy", "kubernetes", "rotate-cookie.sh")
 MEMBER = pathlib.Path(TOP, "deploy", "helm", "erlmcp", "files", "member.sh")
+BACKUP = MEMBER.with_name("backup.sh")
 
 
 @contextlib.contextmanager
@@ -96,6 +98,7 @@ def test_handover():
         code, text, changes = scale("3", 5, status(5), status(3), handover=handover)
         assert (code, changes) == (0, ["--replicas=3"]), text
         assert command in text
+        assert ("cluster leave NODE" in text) == (handover == 2)
     code, text, changes = scale("3", 5, status(5), status(3), handover=1)
     assert (code, changes) == (1, []), text
     assert "ERLMCP_SKIP_HANDOVER=1" in text
@@ -129,7 +132,7 @@ def test_usage():
         assert done.returncode == 64 and "usage" in done.stderr, wrong
 
 
-def member(directory, verb, number):
+def member(directory, verb, number, **variables):
     (directory / "member.sh").write_text(MEMBER.read_text().replace("/tmp/", f"{directory}/"))
     return run(
         directory,
@@ -138,6 +141,7 @@ def member(directory, verb, number):
         POD_NAME=f"erlmcp-{number}",
         ERLMCP_DATA_DIR="data",
         ERLMCP_NODE_NAME=f"erlmcp@erlmcp-{number}.x",
+        **variables,
     )
 
 
@@ -216,6 +220,67 @@ def test_refused_restore_reads_its_input():
             ERLMCP_DATA_DIR="data",
         )
     assert code == 1 and "only pod 0" in text and "sent" in text, text
+
+
+def test_reset():
+    """a reset empties a pod only if it next starts with awaitRestore, and deletes nothing"""
+    for number in 1, 3:
+        with stubs(erlmcp="ls data 2>/dev/null; true", sleep="false") as directory:
+            (directory / "data").mkdir()
+            (directory / "data/identity").touch()
+            assert member(directory, "reset", number)[0] == 0
+            assert member(directory, "run", number)[1] == "identity\n"
+            assert member(directory, "run", number, ERLMCP_JOIN="voter")[1] == "identity\n"
+            member(directory, "reset", number)
+            assert member(directory, "run", number, ERLMCP_JOIN="voter")[1] == ""
+            assert list(directory.glob("data.aside-*/data/identity"))
+
+
+def backup_pod(directory, *arguments, keep=48):
+    return run(
+        directory,
+        *arguments,
+        TMPDIR=str(directory),
+        BACKUP_DIRECTORY=f"{directory}/backups",
+        BACKUP_COOKIE_FILE="calls",
+        BACKUP_KEEP=str(keep),
+        ERLMCP_SEED_NODES="erlmcp@erlmcp-0.x",
+    )
+
+
+def test_backups_fit_their_volume():
+    """the newest backups that fit into half of the volume are kept, and those of other clusters"""
+    for keep, volume_kib, n_kept in (48, 100, 5), (2, 100, 2), (48, 7, 3), (48, 1, 1), (48, "", 5):
+        with stubs(
+            erlmcp_admin='[ "$2" != fetch ] || { head -c 1024 /dev/zero >"$3"; echo cluster a; }',
+            df=f"echo heading; echo device {volume_kib}",
+        ) as directory:
+            (directory / "backups").mkdir()
+            older = [directory / f"backups/{year}-a.backup" for year in range(2004, 2000, -1)]
+            other = directory / "backups/2000-b.backup"
+            for path in *older, other:
+                path.write_bytes(bytes(1024))
+            code, text, _ = backup_pod(directory, BACKUP, "now", keep=keep)
+            assert code == 0, text
+            expected = {pathlib.Path(text.strip()), *older[: n_kept - 1], other}
+            assert set(directory.glob("backups/*.backup")) == expected
+
+
+def test_archive_has_pods_that_are_away():
+    """a pod that was no member at a backup contributes its packs from the backup before"""
+    lists = {(1, 0): "old", (1, 3): "older", (2, 3): "away", (3, 0): "own", (4, 0): "later"}
+    with stubs() as directory:
+        packs = directory / "backups/a.packs"
+        packs.mkdir(parents=True)
+        for (time, pod), pack in lists.items():
+            (packs.parent / f"{time}-a.backup").touch()
+            (packs / f"{time}-a.backup.erlmcp@erlmcp-{pod}.x.list").write_text(f"\n{pack}.pack\n")
+            (packs / f"{pack}.pack").touch()
+        code, text, _ = backup_pod(directory, "-c", 'sh "$0" files 3-a.backup >files.tar', BACKUP)
+        assert code == 0, text
+        with tarfile.open(directory / "files.tar") as archive:
+            names = {name for name in archive.getnames() if name.endswith((".pack", ".backup"))}
+    assert names == {"3-a.backup", "4-a.backup", "a.packs/own.pack", "a.packs/away.pack"}
 
 
 def test_finish_without_previous_cookie():

@@ -3,7 +3,6 @@
 import contextlib
 import http.client
 import json
-import re
 import socket
 import ssl
 import subprocess
@@ -13,16 +12,12 @@ import pytest
 
 import policies
 import team
-from cluster import TOP, WAIT_S, wait_for
+from cluster import WAIT_S, wait_for
 from cookie_browser import CookieBrowser
-from release import CHART, HAS_LANDLOCK, IN_CLIENT_POD, Release, image_values, upstream
-from scenarios import guide_script
+from guided_release import BACK_UP, SAVER, GuidedRelease
+from release import HAS_LANDLOCK, IN_CLIENT_POD, upstream
 from sign_in_cluster import new_key_line
 
-SAVER = "erlmcp-backup-0"
-BACK_UP = ["sh", "/etc/erlmcp-scripts/backup.sh", "now"]
-# These cases are not about failure detection.
-SLOW_TIMING = {"ERLMCP_HEARTBEAT_MS": "500"}
 SECRET = "a-personal-token"
 # Its only tool returns the user's token. Uppercase letters keep that from being redacted.
 ECHO = r"""
@@ -39,12 +34,12 @@ done
 """
 
 
-class Deployment(Release):
-    """A release with the operator's working directory. It is also the `lab` and the `node` of the HTTP clients of test/lab."""
+class Deployment(GuidedRelease):
+    """A release with TLS and sign-in. It is also the `lab` and the `node` of the HTTP clients of test/lab."""
 
     def __init__(self, site, namespace, key, replicas):
-        super().__init__(site.cluster, namespace, SLOW_TIMING)
-        self.replicas, self.key = replicas, key
+        super().__init__(site, namespace, replicas)
+        self.key = key
         self.host = f"erlmcp.{self.namespace}.svc"
         self.public_url = f"https://{self.host}:8080"
         self.lab, self.nodes, self.sites, self.fabric = (
@@ -53,10 +48,6 @@ class Deployment(Release):
             [],
             types.SimpleNamespace(address=lambda host: host),
         )
-        self.directory = self.cluster.directory / self.namespace
-        self.directory.mkdir()
-        for name in ("scripts", "deploy"):
-            (self.directory / name).symlink_to(TOP / name)
         self.cluster.kubectl(
             "label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted"
         )
@@ -64,54 +55,24 @@ class Deployment(Release):
         self.kubectl(
             "create", "secret", "generic", "erlmcp-key", f"--from-literal=secrets.key={key}"
         )
-        (self.directory / "values.yaml").write_text(
-            json.dumps(
-                {
-                    "image": image_values("erlmcp"),
-                    "haproxy": {"image": image_values("haproxy")},
-                    "replicas": replicas,
-                    "antiAffinity": "preferred",
-                    "minReadySeconds": 0,
-                    "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}},
-                    "auth": {"apiKeys": True},
-                    "tls": {"secretName": "erlmcp-tls", "http": True, "cluster": True},
-                    "backup": {"enabled": True, "intervalMinutes": 1, "keep": 2},
-                    "secrets": {"files": ["erlmcp-key"]},
-                    "upstreams": {
-                        "echo": {
-                            "command": "sh",
-                            "args": ["-c", ECHO],
-                            "state": "user",
-                            "sandbox": HAS_LANDLOCK,
-                            "env": {"TOKEN": "${user:secret}"},
-                            "discovery": {"TOKEN": "none"},
-                        }
-                    },
-                    "settings": {
-                        **self.settings,
-                        "ERLMCP_ACCOUNT_URL": self.public_url,
-                        "ERLMCP_SECRETS_KEY_FILE": "/run/secrets/erlmcp/erlmcp-key/secrets.key",
-                    },
+        self.values.update(
+            tls={"secretName": "erlmcp-tls", "http": True, "cluster": True},
+            backup={"intervalMinutes": 1, "keep": 2},
+            secrets={"files": ["erlmcp-key"]},
+            upstreams={
+                "echo": {
+                    "command": "sh",
+                    "args": ["-c", ECHO],
+                    "state": "user",
+                    "sandbox": HAS_LANDLOCK,
+                    "env": {"TOKEN": "${user:secret}"},
+                    "discovery": {"TOKEN": "none"},
                 }
-            )
+            },
         )
-
-    def follow(self, heading, file=""):
-        """Run the commands under a heading of the guides, and return its output."""
-        script = re.sub(r"\bmcp\b", self.namespace, guide_script(heading)).replace("FILE", file)
-        return self.cluster.run("bash", "-ec", f'cd "$1"\n{script}', "guide", self.directory).stdout
-
-    def upgrade(self):
-        self.cluster.run(
-            "helm",
-            "upgrade",
-            "--install",
-            "erlmcp",
-            CHART,
-            "-n",
-            self.namespace,
-            "-f",
-            self.directory / "values.yaml",
+        self.values["settings"].update(
+            ERLMCP_ACCOUNT_URL=self.public_url,
+            ERLMCP_SECRETS_KEY_FILE="/run/secrets/erlmcp/erlmcp-key/secrets.key",
         )
 
     def connect(self, host, port, timeout=60):
@@ -128,23 +89,9 @@ class Deployment(Release):
         ).wrap_socket(near, server_hostname=host)
         return connection
 
-    def admin(self, *arguments):
-        return self.execute("erlmcp-0", "erlmcp-admin", *arguments).stdout.strip()
-
     def listed(self, kind):
         """The list of keys or users, once pod 0 serves."""
         return eventually(lambda: self.admin(kind, "list"), f"pod 0 lists each {kind}")
-
-    def backups(self):
-        return self.execute(SAVER, "ls", "/backups", check=False).stdout.split()
-
-    def back_up(self):
-        """Take a backup once the backup pod can resolve the members' names, and return its name."""
-        return (
-            wait_for(lambda: self.execute(SAVER, *BACK_UP, check=False).stdout, "a backup succeeds")
-            .strip()
-            .split("/")[-1]
-        )
 
     def metrics(self):
         return dict(
@@ -154,23 +101,6 @@ class Deployment(Release):
                     SAVER, "wget", "-qO-", "http://127.0.0.1:8080/metrics.txt"
                 ).stdout.splitlines(),
             )
-        )
-
-    def cluster_id(self):
-        """Wait until all pods are ready, and return the ID of their common cluster."""
-        self.wait_ready(self.replicas)
-        (found,) = {
-            wait_for(lambda pod=pod: self.status(pod), f"{pod} responds")["cluster_id"]
-            for pod in self.pods()
-        }
-        return found
-
-    def lose_volumes(self, *numbers):
-        self.kubectl(
-            "delete", "pvc", *(f"data-erlmcp-{number}" for number in numbers), "--wait=false"
-        )
-        self.kubectl(
-            "delete", "pod", *(f"erlmcp-{number}" for number in numbers), "--grace-period=1"
         )
 
     def try_restore(self, pod, path):
@@ -183,11 +113,6 @@ class Deployment(Release):
             path,
             check=False,
         )
-
-    def restore(self):
-        output = self.follow("Restoring a backup")
-        assert "suspends: all API keys" in output and "cluster join" not in output, output
-        return self.cluster_id()
 
 
 def eventually(condition, what):
@@ -298,9 +223,7 @@ def test_all_volumes_lost(source):
     large = source.directory / "large.backup"  # exceeds the buffers between kubectl and the pod
     large.write_bytes(bytes(16 << 20))
     assert "belongs to a cluster" in source.try_restore("erlmcp-0", large).stderr
-    values = json.loads((source.directory / "values.yaml").read_text())
-    values["upstreams"]["newer"] = upstream(0)
-    (source.directory / "values.yaml").write_text(json.dumps(values))
+    source.values["upstreams"]["newer"] = upstream(0)
     source.restore()
     assert "newer" in json.dumps(source.status()["upstreams"])
     check_state(source, source)
@@ -309,6 +232,7 @@ def test_all_volumes_lost(source):
 def test_majority_lost(source):
     """a survivor that has restarted yields the writes that followed the last backup"""
     source.wait_ready()
+    backup = source.back_up()
     source.admin("key", "create", "--user", "late")
     wait_for(
         lambda: "late"
@@ -318,6 +242,7 @@ def test_majority_lost(source):
     source.lose_volumes(0, 1)
     source.kubectl("delete", "pod", "erlmcp-2", "--grace-period=1")
     wait_for(lambda: all(source.status(f"erlmcp-{number}") for number in range(3)), "all pods run")
+    source.follow("Choosing a backup", file=backup)
     source.follow("Losing volumes")
     source.restore()
     check_state(source, source)

@@ -24,7 +24,7 @@ def monitoring_objects(release, kind):
         "-n",
         release.namespace,
         "--set",
-        "monitoring.enabled=true,auth.allowAnonymous=true",
+        "monitoring.enabled=true,auth.allowAnonymous=true,backup.enabled=false",
         "-f",
         "-",
         stdin=json.dumps(release.default_values()),

@@ -251,7 +251,7 @@ await 180 test -e "$W/api-ready"
 		"volumeBindingMode": "WaitForFirstConsumer",
 		"metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}}'
 	for n in $(seq "$NODES"); do
-		# Volumes are not recycled. All cases together claim about 75, unevenly among the nodes.
+		# Volumes are not recycled. All cases together claim about 110, unevenly among the nodes.
 		for v in $(seq 40); do
 			mkdir -p "$W/node$n/lib/volumes/$v"
 			cat <<-END

@@ -40,6 +40,7 @@ tls:
   http: false
   cluster: false
 
+# A new installation has an audit log, unless ERLMCP_AUDIT_LOG is "".
 settings: {}
 drainTimeoutSeconds: 300
 minReadySeconds: 10
@@ -57,7 +58,8 @@ persistence:
   cacheSize: 2Gi
 
 backup:
-  enabled: false
+  # Unless it is set, this is true for a new installation, and stays as it was in an upgrade.
+  # enabled: true
   intervalMinutes: 60
   keep: 48
   size: 10Gi

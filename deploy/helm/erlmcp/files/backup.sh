@@ -21,9 +21,15 @@ write_metrics() { # 1 if the last attempt failed, otherwise 0
 }
 
 # Only backups of the same cluster are deleted. A cluster that bootstrapped on empty volumes has a new
-# ID, so it cannot displace the backups of the lost one.
+# ID, so it cannot displace the backups of the lost one. The files take at most half of the volume,
+# which leaves room for the next one and for the packs, but the newest is always kept.
 delete_old() { # cluster ID
-	printf '%s\n' "$DIRECTORY"/*-"$1".backup | sort -r | tail -n "+$((BACKUP_KEEP + 1))" | xargs rm -f
+	volume_kib=$(df -Pk "$DIRECTORY" | awk 'NR == 2 { print $2 }')
+	stat -c '%n %s' "$DIRECTORY"/*-"$1".backup | sort -r |
+		awk -v keep="$BACKUP_KEEP" -v volume_kib="${volume_kib:-0}" '
+			{ kib += $2 / 1024 }
+			NR > keep || (NR > 1 && volume_kib > 0 && kib > volume_kib / 2) { print $1 }' |
+		xargs rm -f
 }
 
 # The cookie is read each time, to follow a rotation. The dot protects trailing white space.
@@ -64,10 +70,17 @@ back_up() { # the unfinished backup, or "" for a new one
 	write_metrics 0
 }
 
-# Print the paths of a backup's lists, and of the packs that these name after their first line.
+# Print the path of each node's latest list up to a backup. An additional pod that was away is no
+# member, so it has only an earlier list.
+find_lists() { # directory of the packs, name of the backup
+	printf '%s\n' "$1"/*.list | print_present | awk -F '[.]backup[.]' -v last="$1/${2%.backup}" '
+		$1 <= last { latest[$2] = $0 }
+		END { for (node in latest) print latest[node] }'
+}
+
+# Print the paths of those lists, and of the packs that these name after their first line.
 list_packs() { # directory of the packs, name of the backup
-	for list in "$1/$2".*.list; do
-		[ -e "$list" ] || continue
+	for list in $(find_lists "$1" "$2"); do
 		echo "$list"
 		tail -n +2 "$list" | while read -r pack; do echo "$1/$pack"; done
 	done

@@ -1,7 +1,10 @@
 #!/bin/sh
 # Runs a member and keeps the Raft membership equal to the StatefulSet's pods: member.sh run|stop
-# `member.sh restore <FILE` prepares an empty pod 0 to start from a backup. Before that,
-# `member.sh files <ARCHIVE` gives each empty pod the users' files from `backup.sh files`.
+#
+# A restore has these steps:
+#   member.sh reset           makes a pod start empty, but with its homes and its audit log
+#   member.sh files <ARCHIVE  gives an empty pod the users' files from `backup.sh files`
+#   member.sh restore <FILE   prepares the empty pod 0 to start from a backup
 #
 # Pods 0 to 2 bootstrap the cluster and are permanent members. A pod cannot tell a restart from a
 # scale-down, so every additional pod leaves the cluster when it stops and joins when it starts.
@@ -14,6 +17,7 @@ MEMBERS_MAX=9
 EXIT_USAGE=64
 EXIT_REMOVED=77
 STOPPING=/tmp/erlmcp-stopping
+RESET=$ERLMCP_DATA_DIR/reset
 RESTORED=$ERLMCP_DATA_DIR.restored
 RESTORED_FILES=$ERLMCP_DATA_DIR.files
 
@@ -94,9 +98,30 @@ refuse_restore() { # cause
 	exit 1
 }
 
+awaits_restore() {
+	[ "${ERLMCP_JOIN-}" = voter ]
+}
+
+set_data_aside() {
+	[ ! -e "$ERLMCP_DATA_DIR" ] || mv "$ERLMCP_DATA_DIR" "$(mktemp -d "$ERLMCP_DATA_DIR.aside-XXXXXX")" || exit 1
+}
+
+# The running node has locked its data directory, so a reset takes effect at the next start.
+reset() {
+	rm -rf "$RESTORED" "$RESTORED_FILES" && touch "$RESET" && sync "$ERLMCP_DATA_DIR" || exit 1
+}
+
+# Without awaitRestore, the restore was abandoned, and the pods must not form an empty cluster.
+finish_reset() {
+	if [ -e "$RESET" ] && awaits_restore; then
+		set_data_aside
+	fi
+	rm -f "$RESET"
+}
+
 require_empty_pod() {
 	! has_data || refuse_restore "this pod belongs to a cluster"
-	[ "${ERLMCP_JOIN-}" = voter ] || refuse_restore "the Helm value awaitRestore is not set"
+	awaits_restore || refuse_restore "the Helm value awaitRestore is not set"
 }
 
 # Pod 0 keeps the archive's contents for `restore`. Another pod takes the homes that it had.
@@ -138,7 +163,7 @@ adopt_restored_data() {
 		rm -rf "$RESTORED"
 		return
 	fi
-	[ ! -e "$ERLMCP_DATA_DIR" ] || mv "$ERLMCP_DATA_DIR" "$ERLMCP_DATA_DIR.aside-$(date +%s)" || exit 1
+	set_data_aside
 	mv "$RESTORED" "$ERLMCP_DATA_DIR" && sync "${RESTORED%/*}" || exit 1
 }
 
@@ -180,6 +205,7 @@ run)
 		echo "member.sh: the cookie's secret has no key named cookie" >&2
 		exit 1
 	fi
+	finish_reset
 	if is_permanent "$POD_NAME"; then
 		adopt_restored_data
 		prevent_second_bootstrap
@@ -188,6 +214,7 @@ run)
 	fi
 	run_additional_member
 	;;
+reset) reset ;;
 files) receive_files ;;
 restore) restore ;;
 leave) until leave_temporarily; do sleep 1; done ;;

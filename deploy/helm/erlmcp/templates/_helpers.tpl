@@ -40,6 +40,13 @@ the pod, so that rendered manifests never refer to the pods of another namespace
 {{- toYaml $result -}}
 {{- end }}
 
+{{/* The number of bytes in a quantity such as 1.5Gi. The API server gives fractions the suffix m. */}}
+{{- define "erlmcp.bytes" -}}
+{{- $number := regexFind "^[0-9.]+" . -}}
+{{- $units := dict "m" 1e-3 "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- mulf $number (get $units (trimPrefix $number .)) | int64 -}}
+{{- end }}
+
 {{/* The labels of all objects and pods. */}}
 {{- define "erlmcp.labels" -}}
 {{- $standard := dict "app.kubernetes.io/name" "erlmcp" "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/managed-by" .Release.Service -}}
@@ -114,7 +121,7 @@ no pod: the quorum is a majority of the Raft voters. */}}
   "ERLMCP_JOIN" (ternary "" "voter" (empty .Values.awaitRestore))
   "ERLMCP_PREVIOUS_COOKIE" "" "ERLMCP_HTTP_PORT" "" "ERL_EPMD_PORT" "" "POD_NAME" "" "POD_NAMESPACE" ""
   "POD_TEMPLATE_CHECKSUM" "" -}}
-{{- $all := dict "ERLMCP_LOG_FORMAT" "json" -}}
+{{- $all := set (include "erlmcp.auditSettings" . | fromYaml) "ERLMCP_LOG_FORMAT" "json" -}}
 {{- if and (.Values.ingress).enabled (.Values.ingress).tlsSecretName -}}
 {{- $_ := set $all "ERLMCP_PUBLIC_CERT_FILE" "/run/secrets/erlmcp-public/tls.crt" -}}
 {{- end -}}
@@ -200,21 +207,26 @@ list of the root context and the client's name. */}}
 {{- end }}
 {{- end }}
 
+{{/* Not empty if a pod exists, is ready and is not being deleted. A lost host's pod keeps its phase
+and container statuses; only its condition changes. */}}
+{{- define "erlmcp.isReady" -}}
+{{- if not (dig "metadata" "deletionTimestamp" "" .) -}}
+{{- range dig "status" "conditions" list . -}}
+{{- if and (eq .type "Ready") (eq .status "True") }}true{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
 {{/* Fail if a rollout would stop a member while another is down. The argument has the keys `name`,
 `statefulSet` and `pods`, a list by ordinal in which a missing pod is empty.
 
 Kubernetes replaces pods from the last to the first, and waits only for those that it has replaced.
-Correcting an unfinished rollout is therefore safe if no ready pod follows an unready one. A lost
-host's pod keeps its phase and container statuses; only its condition changes. */}}
+Correcting an unfinished rollout is therefore safe if no ready pod follows an unready one. */}}
 {{- define "erlmcp.checkRollout" -}}
 {{- $down := list -}}
 {{- $repairs := ne (dig "status" "currentRevision" "" .statefulSet) (dig "status" "updateRevision" "" .statefulSet) -}}
 {{- range $number, $pod := .pods -}}
-  {{- $ready := false -}}
-  {{- range dig "status" "conditions" list $pod -}}
-    {{- if and (eq .type "Ready") (eq .status "True") }}{{ $ready = true }}{{ end -}}
-  {{- end -}}
-  {{- if or (not $ready) (dig "metadata" "deletionTimestamp" "" $pod) -}}
+  {{- if not (include "erlmcp.isReady" $pod) -}}
     {{- $down = append $down (printf "%s-%d" $.name $number) -}}
   {{- else if $down -}}
     {{- $repairs = false -}}

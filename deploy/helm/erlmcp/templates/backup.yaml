@@ -1,4 +1,4 @@
-{{- if (.Values.backup).enabled }}
+{{- if include "erlmcp.hasBackups" . }}
 {{- $members := include "erlmcp.name" . }}
 {{- $name := print $members "-backup" }}
 {{- $workload := list . "backup" }}
@@ -6,6 +6,14 @@
 {{- /* `helm upgrade --reuse-values` omits the defaults of values that an older chart lacked. */}}
 {{- range list "intervalMinutes" "keep" "size" }}
 {{- $_ := required (printf "backup.%s is not set: set it, or upgrade with --reset-then-reuse-values" .) (get $backup .) }}
+{{- end }}
+{{- /* Kubernetes would reject this change only after Helm has made the others. */}}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "volumeClaimTemplates" list }}
+{{- $sameClass := eq (.spec.storageClassName | default "") ($backup.storageClass | default "") }}
+{{- $sameSize := eq (include "erlmcp.bytes" .spec.resources.requests.storage) (include "erlmcp.bytes" $backup.size) }}
+{{- if not (and $sameClass $sameSize) }}
+{{- fail (printf "a different backup.storageClass or backup.size needs a new volume. Copy the backups off the present one, delete it with `kubectl -n %s delete statefulset,pvc -l app=%s`, and upgrade again" $.Release.Namespace $name) }}
+{{- end }}
 {{- end }}
 {{- $interval := mul $backup.intervalMinutes 60 }}
 {{- $script := .Files.Get "files/backup.sh" }}
@@ -18,7 +26,7 @@ data:
 # Unlike a CronJob, a running pod lets operators copy backups out, and reports its own failures.
 apiVersion: apps/v1
 kind: StatefulSet
-# A restore deletes the StatefulSet and the claims that have the members' label.
+# A restore deletes the StatefulSet that has the members' label.
 {{ include "erlmcp.metadata" (list . $name (dict "labels" (dict "app" $name))) }}
 spec:
   serviceName: {{ $name }}

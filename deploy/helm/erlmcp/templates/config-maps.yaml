@@ -2,7 +2,7 @@
 # mcp.json and rules.json seed the first revision. After that, the Job in apply.yaml applies them.
 apiVersion: v1
 kind: ConfigMap
-{{ include "erlmcp.metadata" (list . (print $name "-config")) }}
+{{ include "erlmcp.metadata" (list . (print $name "-config") (dict "annotations" (include "erlmcp.defaults" . | fromYaml))) }}
 data:
   checksum: {{ include "erlmcp.releaseChecksum" . | quote }}
   {{- include "erlmcp.files" . | nindent 2 }}

@@ -2,6 +2,13 @@
 {{- $workload := list . "apply" }}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $members | dig "spec" "replicas" 0 | int }}
 {{- if and (gt $running (int .Values.replicas)) (not .Values.skipHandover) }}
+{{- $leavers := untilStep (int .Values.replicas) $running 1 }}
+{{- $someAreDown := false }}
+{{- range $leavers }}
+{{- if not (include "erlmcp.isReady" (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $members .))) }}
+{{- $someAreDown = true }}
+{{- end }}
+{{- end }}
 # Before a scale-down, moves users' files off the pods that will stop. A pod cannot do that by itself,
 # because it cannot tell a scale-down from a restart. The Job has the labels and the account of the one
 # in apply.yaml, whose network policies are in place.
@@ -31,7 +38,8 @@ spec:
         - name: apply
           image: {{ include "erlmcp.image" $workload | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # The exit code 2 stands for a pod that is down. Its files stay on its volume.
+          # The exit code 2 stands for a pod that does not respond. If all of them are ready, the
+          # fault lies with this Job, for example because the same upgrade changes `tls`.
           command:
             - /usr/bin/tini
             - --
@@ -39,13 +47,15 @@ spec:
             - -c
             - |
               set --
-              for number in {{ untilStep (int .Values.replicas) $running 1 | join " " }}; do
+              for number in {{ join " " $leavers }}; do
                 set -- "$@" "erlmcp@{{ $members }}-$number.${ERLMCP_NODE_NAME#*.}"
               done
-              erlmcp-admin home hand-over "$@" || [ $? = 2 ] || {
+              erlmcp-admin home hand-over "$@" && exit
+              if [ $? != 2 ] || [ {{ $someAreDown }} = false ]; then
                 echo "Nothing was changed. To scale down and leave those files on the pods' volumes, add --set skipHandover=true"
                 exit 1
-              }
+              fi
+              echo "Those files are absent until the pod returns. To use their copies instead, run erlmcp-admin cluster leave NODE"
           terminationMessagePolicy: FallbackToLogsOnError
           env:
             {{- include "erlmcp.clientEnv" (list . "helm") | nindent 12 }}

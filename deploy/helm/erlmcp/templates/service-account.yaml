@@ -3,7 +3,9 @@
 {{- $workload := list $ $key }}
 {{- $own := include "erlmcp.workloadValues" $workload | fromJson }}
 {{- $account := $own.serviceAccount | default dict }}
-{{- if and (dig "enabled" true $own) (include "erlmcp.hasAccount" $workload) (dig "create" true $account) }}
+{{- $enabled := dig "enabled" true $own }}
+{{- if eq $key "backup" }}{{ $enabled = include "erlmcp.hasBackups" $ }}{{ end }}
+{{- if and $enabled (include "erlmcp.hasAccount" $workload) (dig "create" true $account) }}
 {{- $name := include "erlmcp.account" $workload }}
 {{- if has $name $created }}
 {{- fail (printf "two workloads create the service account %s: set %s.serviceAccount.create to false" $name $key) }}
