@@ -15,6 +15,7 @@
 #include "sim/environment/system.h"
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/mcp_server.h"
+#include "upstream/catalog.h"
 #include "upstream/core/state.h"
 #include "upstream/process/confinement.h"
 #include "upstream/process/homes.h"
@@ -436,7 +437,8 @@ bool home_disk_find_id(const struct provider *provider, const char *principal,
 
 	return !sim_homes_fail(up->set->loop->node) &&
 	       homes_load_origin(homes, SIM_HOME_DIRECTORY) == 0 &&
-	       homes_compute_id(homes, up, principal[0] == '\0' ? "shared" : HOME_KIND_PRINCIPAL,
+	       homes_compute_id(homes, upstream_name(provider),
+	                        principal[0] == '\0' ? "shared" : HOME_KIND_PRINCIPAL,
 	                        text_view(principal), ret);
 }
 

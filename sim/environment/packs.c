@@ -274,6 +274,7 @@ static enum pack_outcome run_unpack(struct operation *op, struct pack_result *re
 	memcpy(entry.name.owner, pack->info.owner, sizeof entry.name.owner);
 	memcpy(entry.user, pack->info.user, sizeof entry.user - 1);
 	entry.removal_ms = pack->info.removal_ms;
+	entry.is_renamed = pack->info.kind == PACK_KIND_ASIDE;
 	trace_pack(disk_of(op), &pack->info, "unpacked");
 	home = sim_home_new(disk_of(op), &entry);
 	sim_home_write(home, &pack->notes);

@@ -37,6 +37,7 @@ struct departure {
 	int64_t answered_us;  /* when the leaver last reported progress, or 0 */
 	int64_t submitted_us; /* when the leader may have accepted the command, or 0 */
 	bool has_handed_over;
+	bool has_earlier_release; /* so this node takes a census of its homes instead */
 
 	core_membership_cb done; /* NULL once the caller has its answer */
 	void *done_arg;
@@ -344,17 +345,9 @@ static void on_records(struct departure *departure, const char *, json_t *record
 
 /* --- The handover ---------------------------------------------------------------------------- */
 
-/* A leaver that cannot be asked is removed only if no member can have homes. */
-static void on_records_of_silent(struct departure *departure, const char *, json_t *records)
+static void refuse_silent(struct departure *departure)
 {
-	const bool may_have_homes = json_get_bool(records, "has_servers") ||
-	                            json_array_size(json_object_get(records, "rows")) > 0;
-	const bool is_unknown = records == NULL && departure->node->frontend != NULL;
-
-	if (!may_have_homes && !is_unknown) {
-		submit(departure);
-		return;
-	}
+	buf_reset(&departure->text);
 	buf_printf(&departure->text,
 	           "%s runs, and may have users' files, but does not hand them over: it has an "
 	           "earlier release, is overloaded, or is cut off from this node. ",
@@ -362,9 +355,26 @@ static void on_records_of_silent(struct departure *departure, const char *, json
 	refuse(departure, ST_REFUSED, "Correct that, or " ACCEPT_ADVICE);
 }
 
+/* A leaver that cannot be asked is removed only if it has no homes. */
+static void on_records_of_silent(struct departure *departure, const char *, json_t *records)
+{
+	const bool may_have_homes = json_get_bool(records, "has_servers") ||
+	                            json_array_size(json_object_get(records, "rows")) > 0;
+	const bool is_unknown = records == NULL && departure->node->frontend != NULL;
+
+	if (!may_have_homes && !is_unknown)
+		submit(departure);
+	else if (is_unknown || json_get_bool(records, "has_table"))
+		refuse_silent(departure);
+	else
+		departure->has_earlier_release = true;
+}
+
 static void on_silence(struct departure *departure, int64_t now_us)
 {
-	if (departure->answered_us == 0) {
+	if (departure->has_earlier_release) {
+		refuse_silent(departure);
+	} else if (departure->answered_us == 0) {
 		ask_for_records(departure, on_records_of_silent);
 	} else if (now_us - departure->answered_us >= SILENCE_US) {
 		buf_reset(&departure->text);
@@ -387,8 +397,9 @@ static void refuse_impossible(struct departure *departure)
 	       "Correct that, delete those homes with `home clear`, or " ACCEPT_ADVICE);
 }
 
-static void on_progress(struct departure *departure, const char *node, json_t *progress)
+static void on_progress(struct departure *departure, const char *, json_t *progress)
 {
+	const char *node = departure->leaver;
 	const enum handover_state state = handover_state(progress);
 	const int64_t now_us = node_now_us(NULL);
 	const bool has_waited = departure->text.len > 0;
@@ -402,11 +413,11 @@ static void on_progress(struct departure *departure, const char *node, json_t *p
 	departure->answered_us = now_us;
 	buf_reset(&departure->text);
 	if (state == HANDOVER_DONE) {
-		departure->has_handed_over = true;
-		if (has_waited)
+		departure->has_handed_over = !departure->has_earlier_release;
+		if (has_waited && departure->has_handed_over) {
 			handover_describe(node, progress, &departure->text);
-		if (has_waited)
 			buf_u8(&departure->text, '\n');
+		}
 		submit(departure);
 	} else if (departure->done != NULL &&
 	           core_rejects_requests(departure->node->core, &rejection)) {
@@ -421,6 +432,14 @@ static void on_progress(struct departure *departure, const char *node, json_t *p
 		if (now_us - departure->started_us >= ANSWER_US)
 			report(departure, ST_OK, "waiting");
 	}
+}
+
+static void poll_handover(struct departure *departure)
+{
+	if (departure->has_earlier_release)
+		ask(departure, departure->node->config->node_name, HOMES_CENSUS, on_progress);
+	else
+		ask(departure, departure->leaver, HOMES_HAND_OVER, on_progress);
 }
 
 /* --- Commands -------------------------------------------------------------------------------- */
@@ -476,7 +495,7 @@ static void start_departure(struct node *n, const struct membership_command *com
 	standing = find_standing(n, departure->leaver);
 	if (standing.is_member && standing.is_running && !accepts_loss) {
 		departure->phase = HANDING_OVER;
-		ask(departure, departure->leaver, HOMES_HAND_OVER, on_progress);
+		poll_handover(departure);
 	} else {
 		departure->phase = COUNTING;
 		ask_for_records(departure, on_records);
@@ -543,8 +562,25 @@ static void free_first(struct departure **list)
 	free(departure);
 }
 
+/* A membership change goes on without the node that has received its command. A home that the
+ * leaver made meanwhile would be lost. */
+static void prolong_own_handover(struct node *n, int64_t now_us)
+{
+	static const char request[] = "{\"op\": \"" HOMES_PROLONG_HANDOVER "\"}";
+	const struct raft_view *raft = core_raft_view(n->core);
+	const struct raft_plan *plan = &raft->plan;
+	const bool is_leaver = (plan->kind == PLAN_LEAVE && plan->subject == raft->self_id) ||
+	                       (plan->kind == PLAN_REPLACE && plan->other == raft->self_id);
+
+	if (!is_leaver || now_us - n->handover_prolonged_us < POLL_US)
+		return;
+	n->handover_prolonged_us = now_us;
+	frontend_send_notification(n->frontend, TO_FRONTEND_HOMES, request, strlen(request));
+}
+
 void departures_tick(struct node *n, int64_t now_us)
 {
+	prolong_own_handover(n, now_us);
 	for (struct departure **link = &n->departures; *link != NULL;) {
 		struct departure *departure = *link;
 		const bool is_due = departure->n_pending == 0 && departure->due_us <= now_us;
@@ -554,7 +590,7 @@ void departures_tick(struct node *n, int64_t now_us)
 			continue;
 		}
 		if (is_due && departure->phase == HANDING_OVER)
-			ask(departure, departure->leaver, HOMES_HAND_OVER, on_progress);
+			poll_handover(departure);
 		else if (is_due && departure->phase == CHANGING)
 			watch_change(departure, now_us);
 		link = &departure->next;

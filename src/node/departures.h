@@ -4,19 +4,22 @@
  * *departure* has these phases:
  *
  *   HANDING_OVER  The leaver still runs, and is polled until it has handed its homes over. If that
- *                 is impossible, or it stops answering, the command is refused.
+ *                 is impossible, or it stops answering, the command is refused. A leaver of an
+ *                 earlier release is searched instead, and must have no files.
  *   COUNTING      It does not run, or the operator accepts the loss. The table and the members'
  *                 copies tell whose files go back to which time.
  *   SUBMITTING    The leaver is recorded as retired, and the leader gets the command.
- *   CHANGING      The membership change runs. The polls go on, because only they keep the leaver
- *                 from starting instances. If it stays a member, the record is taken back.
+ *   CHANGING      The membership change runs. The polls keep the leaver from starting instances
+ *                 until it sees the change, and then it prolongs its handover itself. If it stays a
+ *                 member, the record is taken back.
  *   ENDED         The status shows the outcome for a minute.
  *
  * A caller gets the leader's answer, unless the handover takes more than a moment. It is then told
  * what is awaited, and the departure goes on without it.
  *
- * Nothing here is durable. If this node stops, the handover lapses, and the leaver stays a member.
- * A member that leaves without the record is only away, so a failure to write it loses nothing.
+ * Nothing here is durable. If this node stops before the leader has the command, the handover
+ * lapses, and the leaver stays a member. A member that leaves without the record is only away, so a
+ * failure to write it loses nothing.
  *
  * Node's loop only. */
 #ifndef NODE_DEPARTURES_H

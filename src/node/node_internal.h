@@ -145,6 +145,7 @@ struct node {
 	bool stop_now;          /* the shutdown does not wait for anything */
 	struct node_drain drain;
 	struct departure *departures; /* a list; see departures.h */
+	int64_t handover_prolonged_us;
 
 	bool lost_disk;                    /* has a lost-disk marker and awaits admission */
 	bool reset;                        /* restart as a new, empty incarnation when stopped */

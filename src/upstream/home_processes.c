@@ -4,6 +4,7 @@
 
 #include "upstream/catalog.h"
 #include "upstream/config/config.h"
+#include "upstream/homes.h"
 #include "upstream/instance/home_use.h"
 #include "upstream/instance/instance.h"
 #include "upstream/instance/state.h"
@@ -25,6 +26,19 @@ const struct provider *upstream_set_find_shared_home(const struct upstream_set *
 	if (up == NULL || up->config->sandbox == NULL || up->config->scope != UPSTREAM_SCOPE_NODE)
 		return NULL;
 	return &up->provider;
+}
+
+const struct provider *upstream_set_next_home(const struct upstream_set *set,
+                                              const struct provider *previous)
+{
+	bool is_past_previous = previous == NULL;
+
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
+		if (is_past_previous && upstream_has_home(&up->provider))
+			return &up->provider;
+		is_past_previous = is_past_previous || &up->provider == previous;
+	}
+	return NULL;
 }
 
 /* Return the ID of the entry in which an instance runs or is about to, as a new reference, or NULL.

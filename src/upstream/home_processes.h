@@ -18,6 +18,11 @@ bool upstream_set_has_home_directory(const struct upstream_set *set);
 const struct provider *upstream_set_find_shared_home(const struct upstream_set *set,
                                                      const char *name);
 
+/* Return the next upstream for which upstream_has_home() holds, or the first if previous is NULL,
+ * or NULL after the last. */
+const struct provider *upstream_set_next_home(const struct upstream_set *set,
+                                              const struct provider *previous);
+
 /* Return what happens in the entry with this ID. Takes time linear in the number of instances. */
 enum home_activity upstream_set_find_home_activity(const struct upstream_set *set,
                                                    const char *entry);

@@ -14,7 +14,7 @@ import pytest
 import team
 from gateway import Gateway, rewrite
 from lab import TOP, WAIT_TIMEOUT_S, build_directory, wait_until
-from sandbox_cluster import prepare_hostile_server
+from sandbox_cluster import hostile, prepare_hostile_server, sandboxed
 
 LOAD = "result = open('notes').read() if os.path.exists('notes') else 'none'"
 CHART_FILES = pathlib.Path(TOP, "deploy/helm/erlmcp/files")
@@ -144,13 +144,14 @@ def check_populated(lab, users):
 
 
 def test_all_disks_of_three_members(tmp_path):
-    """the hosts' backups bring every home back"""
+    """the hosts' backups bring every home back, also in another directory"""
     with cluster(3) as lab:
         first, *others = lab.serve("u", "c", "s").nodes
         users = populate(lab)
         backups = [back_up(node, tmp_path / node.name)[0] for node in lab.nodes]
         options = [word for backup in backups for word in ("--packs", backup.parent)]
         lose_disks(lab)
+        first.settings["ERLMCP_UPSTREAM_HOME_DIR"] = f"{first.data}/moved"
 
         output = first.admin("restore", backups[-1], *options).stdout
         assert section(output, "others") == [node.name for node in others]
@@ -267,6 +268,7 @@ def test_single_node(history, tmp_path):
     serve_again(history.lab)
     wait_for_notes(visit(history.ann, history.node), "second of ann")
     wait_for_notes(visit(history.bob, history.node), "first of bob")
+    # The record of an instance outlasts its user's removal, so a note about a restart follows.
     assert run(visit(history.cy, history.node), LOAD).startswith("ok none")
 
     # The disk survives the next loss, with a home that has had no time to be packed.
@@ -343,6 +345,24 @@ def test_backups_that_only_root_can_read(history):
         history.node.admin("--data-dir", data, "restore", backup, "--packs-only")
         (pack,) = packs_with(f"{data}/homes", "second of ann")
         assert {path.stat().st_uid for path in (pack, pack.parent, pack.parents[1])} == {nobody}
+
+
+def test_server_cannot_read_backups(tmp_path):
+    """a grant of a directory above BACKUP_DIRECTORY leaves that out"""
+    (tmp_path / "public").write_text("public", "ascii")
+    (tmp_path / "backups/0.packs").mkdir(parents=True)
+    (tmp_path / "backups/0.packs/0.pack").write_text("private", "ascii")
+
+    def servers(top):
+        return {"u": hostile(top, sandbox={"read": [str(tmp_path)]})}
+
+    with sandboxed(servers) as lab:
+        lab.settings["BACKUP_DIRECTORY"] = str(tmp_path / "backups")
+        user = team.User(lab.serve("u").nodes[0], "ann").initialize()
+        assert run(user, f"result = open('{tmp_path}/public').read()") == "ok public"
+        assert "Permission denied" in run(
+            user, f"result = open('{tmp_path}/backups/0.packs/0.pack').read()"
+        )
 
 
 def plant_pack(node, contents):

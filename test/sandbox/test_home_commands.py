@@ -12,7 +12,9 @@ import pytest
 
 import team
 from gateway import Gateway, rewrite
+from host import previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
+from members import Members
 from sandbox_cluster import prepare_hostile_server
 
 LOAD = "result = open('notes').read() if os.path.exists('notes') else 'none'"
@@ -23,9 +25,9 @@ RESTARTED = (
 EXIT_REMOVED = 77
 
 
-def cluster(**settings):
-    """Return three unstarted nodes, of which one can be removed."""
-    lab = Gateway(3)
+def cluster(n_nodes=3, **settings):
+    """Return unstarted nodes, of which one can be removed."""
+    lab = Gateway(n_nodes)
     _, entry = prepare_hostile_server(lab)
     rewrite(lab, u=entry(state="user"))
     lab.settings.update(settings)
@@ -92,7 +94,7 @@ def wait_for_copy(node, name):
 
 def set_aside(lab, name):
     """Return a user with the original on the first node, and another home on the second."""
-    first, second, _ = lab.nodes
+    first, second, *_ = lab.nodes
     user = write_on(first, name)
     first.admin("drain")
     user.node = second
@@ -145,15 +147,11 @@ def test_user_removal(three):
 
 
 def test_promotion(three):
-    """a home that is set aside keeps its node from leaving, and one command makes it the original"""
+    """one command makes a home that is set aside the original"""
     first, second, third = three.nodes
     carol = set_aside(three, "carol")
     (aside,) = [home for home in homes(first, "carol") if home["status"] == "set aside"]
     (holder,) = [node for node in (second, third) if node.name == aside["node"]]
-    refusal = first.admin("cluster", "leave", holder.name, code=1).stderr
-    assert re.search(r"carol +u ", refusal)
-    assert "--accept-data-loss" in refusal
-
     first.admin("home", "promote", aside["id"])
     wait_until(lambda: load(carol, first).startswith("ok meanwhile"), WAIT_TIMEOUT_S, "it is used")
     places = [(holder.name, "original"), (first.name, "set aside")]
@@ -163,7 +161,41 @@ def test_promotion(three):
     assert "promote_home" in first.admin("calls").text
 
 
-@pytest.mark.parametrize("path", ["another member", "itself", "function"])
+def test_member_is_replaced():
+    """it needs no option, and both a home that is set aside and a note without a copy survive"""
+    with cluster(4) as lab:
+        newcomer = lab.nodes.pop()
+        first = lab.serve("u").nodes[0]
+        seeds = ",".join(node.name for node in lab.nodes)
+        newcomer.settings = {"ERLMCP_SEED_NODES": seeds, "ERLMCP_QUORUM_SIZE": "3"}
+        lab.nodes.append(newcomer)
+        newcomer.start()
+        ida = set_aside(lab, "ida")
+        (aside,) = [home for home in homes(first, "ida") if home["status"] == "set aside"]
+        (leaver,) = [node for node in lab.nodes if node.name == aside["node"]]
+        dave = write_on(leaver, "dave")
+        wait_until(
+            lambda: all(Members.sees(node, newcomer) for node in lab.others(newcomer)),
+            WAIT_TIMEOUT_S,
+            "the new node is connected",
+        )
+        save(dave, "the latest")
+        first.admin("cluster", "replace", leaver.name, newcomer.name)
+        assert leaver.wait_exit() == EXIT_REMOVED
+        leaver.wipe()
+        assert load(dave, first) == "ok the latest"
+        assert load(ida, first) == "ok of ida"
+
+        def find_successor():
+            return next((h for h in homes(first, "ida") if h["status"] == "set aside"), None)
+
+        successor = wait_until(find_successor, WAIT_TIMEOUT_S, "the home is set aside elsewhere")
+        first.admin("home", "promote", successor["id"])
+        wait_until(lambda: load(ida, first).startswith("ok meanwhile"), WAIT_TIMEOUT_S, "its use")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("path", ["itself", "function"])
 def test_running_member_leaves(path):
     """a note that has no copy yet survives the removal and the disk, without a warning to the model"""
     with cluster() as lab:
@@ -173,7 +205,7 @@ def test_running_member_leaves(path):
         if path == "function":
             assert first.eval(f"erlmcp_cluster_membership:leave('{leaver.name}').")[:3] == "{ok"
         else:
-            (first if path == "another member" else leaver).admin("cluster", "leave", leaver.name)
+            leaver.admin("cluster", "leave", leaver.name)
         assert leaver.wait_exit() == EXIT_REMOVED
         leaver.wipe()
         assert load(dave, first) == "ok the latest"
@@ -244,3 +276,46 @@ def test_removal_during_an_upgrade():
         report = first.admin("cluster", "leave", leaver.name, "--accept-data-loss").stdout
         assert f"files on {leaver.name} are lost" in report
         assert leaver.wait_exit() == EXIT_REMOVED
+
+
+def test_previous_release_leaves():
+    """a member that cannot hand homes over is asked for them, and leaves if it has none"""
+    with cluster() as lab:
+        first, _, leaver = lab.nodes
+        leaver.release = previous_release()
+        lab.serve("u")
+        save(team.User(first, "jo").initialize(), "of jo")
+        save(team.User(leaver, "kim", team.create_key(first, "kim")).initialize(), "of kim")
+        refusal = first.admin("cluster", "leave", leaver.name, code=1).stderr
+        assert re.search(r"kim +u ", refusal)
+        assert "--accept-data-loss" in refusal
+        first.admin("user", "remove", "kim")
+        leaver.admin("drain")
+        first.admin("cluster", "leave", leaver.name)
+        assert leaver.wait_exit() == EXIT_REMOVED
+
+
+@pytest.mark.thorough
+def test_listing_of_a_full_table():
+    """`home list` has each of 50,000 homes, with what the table says about it"""
+    with cluster(1) as lab:
+        (node,) = lab.nodes
+        pathlib.Path(node.data).mkdir(0o700)
+        for number in range(50000):
+            entry = pathlib.Path(node.data, "homes", f"a{number:023x}")
+            (entry / "home").mkdir(parents=True)
+            (entry / "home/notes").touch()
+            facts = {"owner": f"01{number:030x}", "user": f"u{number}", "server": "u"}
+            for name, value in {**facts, "removal": "0", "rank": "1"}.items():
+                (entry / name).symlink_to(value)
+        lab.serve("u")
+
+        def has_all_rows():
+            (rows,) = [row for row in node.status()["limits"] if row["name"] == "table_homes_rows"]
+            return rows["in_use"] == 50000
+
+        wait_until(has_all_rows, 600, "the homes are on record", poll_s=1)
+        listed = json.loads(node.admin("home", "list", "--json", timeout=600).stdout)
+        originals = [home["user"] for home in listed if home["status"] == "original"]
+        assert len(listed) == 50000
+        assert len(set(originals)) == 50000

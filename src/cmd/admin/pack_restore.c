@@ -23,6 +23,7 @@
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/service.h"
+#include "upstream/process/homes.h"
 #include "upstream/sandbox/packer.h"
 
 enum { COPY_BYTES = 65536, WARNINGS_SHOWN_MAX = 10, LABEL_COLUMNS = 10 };
@@ -199,11 +200,27 @@ static bool is_superseded(const struct pack_choice *choice, const struct pack_in
 	for (size_t i = 0; info->kind == PACK_KIND_SHARED && i < choice->n_packs; i++) {
 		const struct found_pack *other = &choice->packs[i];
 
-		if (other->state == FOUND_CHOSEN && other->info.time_ms > info->time_ms &&
-		    strcmp(other->info.entry, info->entry) == 0)
+		if (other->state == FOUND_CHOSEN && other->info.kind == PACK_KIND_SHARED &&
+		    other->info.time_ms > info->time_ms &&
+		    strcmp(other->info.server, info->server) == 0)
 			return true;
 	}
 	return false;
+}
+
+/* The name depends on the directory, which may be another than before. Returns 0 or an errno value.
+ */
+static int name_shared_entry(const char *directory, const char *server, char ret[HOME_ID_SIZE])
+{
+	struct homes homes = {0};
+	int error = homes_load_origin(&homes, directory);
+
+	if (error == 0 && !homes_compute_id(&homes, server, HOME_KIND_SHARED, text_view(""), ret))
+		error = ENOMEM;
+	if (error == 0)
+		error = home_origin_record(directory, homes_origin(&homes));
+	homes_close(&homes);
+	return error;
 }
 
 /* Returns 0 or an errno value, which is EEXIST if the home is there. */
@@ -218,6 +235,11 @@ static int unpack_own(const char *homes, const struct pack_info *info,
 	int error;
 
 	(void)snprintf(entry, sizeof entry, "%s", info->entry);
+	error = info->kind == PACK_KIND_SHARED ? name_shared_entry(homes, info->server, entry) : 0;
+	if (error != 0) {
+		(void)snprintf(ret_reason, PACK_REASON_SIZE, "%s", strerror(error));
+		return error;
+	}
 	(void)snprintf(path, sizeof path, "%s/%s", homes, entry);
 	error = home_entry_rank(path, &rank);
 	if (info->kind == PACK_KIND_ASIDE && rank != 0 && rank == info->rank)

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "gateway/placement/copy_keeper.h"
 #include "gateway/placement/home_table.h"
 
 enum { PACKS_PER_TICK = 512, CHORES_MAX = 16 /* deletions and questions at once */ };
@@ -39,6 +40,16 @@ static bool is_surplus(const struct copy_holder *holder, const struct home_row *
 	return row->original.disk != disk && row->copy.disk != disk && row->copy.disk != 0;
 }
 
+static bool is_of_former_stray(const struct copy_holder *holder, const struct pack_info *pack)
+{
+	const struct home_name name = copy_name_of(pack);
+	struct home_row row;
+
+	return copy_is_of_stray(pack) && home_table_find(holder->table, &name, &row) &&
+	       row.rank == pack->rank && !home_table_is_gone(holder->table, row.original.disk) &&
+	       !home_table_is_gone(holder->table, row.copy.disk);
+}
+
 static void review_pack(struct copy_holder *holder, const struct pack_info *pack)
 {
 	const struct home_place self = home_table_self(holder->table);
@@ -46,10 +57,11 @@ static void review_pack(struct copy_holder *holder, const struct pack_info *pack
 	const struct home_member *original;
 	struct home_row row;
 
-	if (copy_is_deleted(holder->table, pack)) {
+	if (copy_is_deleted(holder->table, pack) || is_of_former_stray(holder, pack)) {
 		delete_pack(holder, pack);
 		return;
 	}
+	copy_keeper_survey_pack(holder->keeper, pack);
 	if (!copy_is_of_original(pack) || !home_table_find(holder->table, &name, &row) ||
 	    !copy_is_ancestor(pack, &row) || (row.is_packed && row.original.disk == self.disk))
 		return;
@@ -110,9 +122,12 @@ enum copy_verdict copy_holder_judge(const struct copy_holder *holder,
 
 	if (is_leaving)
 		return COPY_LEAVING;
+	if (home_table_self(holder->table).disk != offer->to_disk)
+		return COPY_UNKNOWN;
+	if (offer->generation == 0)
+		return COPY_CONTINUE;
 	if (!home_table_find(holder->table, &offer->name, &row) ||
-	    row.original.disk != offer->from_disk || row.generation != offer->generation ||
-	    home_table_self(holder->table).disk != offer->to_disk)
+	    row.original.disk != offer->from_disk || row.generation != offer->generation)
 		return COPY_UNKNOWN;
 	while ((pack = copy_next_pack(holder->store, &offer->name, pack)) != NULL) {
 		if (pack->generation > row.generation)

@@ -1,12 +1,14 @@
 /* Decides which packs this node accepts from other members, and which of its packs it deletes.
  *
- * It accepts a pack only from the disk that its own table names as the original, so neither a home
- * that is set aside nor a former original can replace a copy. It deletes a pack in three cases:
+ * It accepts an original's pack only from the disk that its own table names, so that a former
+ * original cannot replace a copy. The pack of a stray (copy_rules.h) has a source of its own, and
+ * is always accepted. It deletes a pack in four cases:
  *
  * - A recorded deletion or removal covers it.
  * - This disk has a pack of the home's present original, which descends from it.
  * - This disk has neither the original nor the copy, and the member with the original confirms that
  *   both are at least as new.
+ * - It is of a stray that has become the original, and has a copy as that.
  *
  * A pack that has no row is kept. HTTP thread only; it performs no I/O. */
 #ifndef GATEWAY_PLACEMENT_COPY_HOLDER_H
@@ -16,13 +18,15 @@
 
 #include "gateway/placement/copy_transfer.h"
 
+struct copy_keeper;
 struct home_table;
 
-/* Set the first three fields, which are borrowed, and zero the others. */
+/* Set the first four fields, which are borrowed, and zero the others. */
 struct copy_holder {
 	const struct home_table *table;
 	struct pack_store *store;
 	struct copy_link *link;
+	struct copy_keeper *keeper; /* is shown the packs of strays */
 
 	size_t position;    /* of the sweep, among the store's packs */
 	size_t questions;   /* that it has asked since the last tick */

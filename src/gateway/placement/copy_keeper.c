@@ -36,8 +36,15 @@ enum {
 	TOO_LARGE_RETRY = 10,
 };
 
-/* What a home is packed as. Only the first has a copy. */
-enum role { ROLE_ORIGINAL, ROLE_WITHOUT_ROW, ROLE_ASIDE, ROLE_SHARED };
+enum role {
+	ROLE_ORIGINAL,
+	ROLE_SHARED,
+	/* Strays. */
+	ROLE_WITHOUT_ROW,
+	ROLE_ASIDE,
+	ROLE_RIVAL,   /* not the original, but it has the entry that servers use here */
+	ROLE_FOREIGN, /* only a pack from another disk */
+};
 
 enum handover { HANDOVER_OPEN, HANDOVER_HELD, HANDOVER_CLOSED, HANDOVER_MOVING };
 
@@ -65,8 +72,9 @@ struct home {
 	int64_t removal_ms;
 	uint64_t generation;
 	enum role role;
-	char entry[HOME_ENTRY_ID_SIZE]; /* "" if the original is a pack */
+	char entry[HOME_ENTRY_ID_SIZE]; /* "" if the original is a pack; the source if foreign */
 	struct home_name name;          /* only the server, for ROLE_SHARED */
+	char source[PACK_SOURCE_SIZE];  /* of its packs, or "" before the first */
 
 	bool is_busy; /* a pack, a transfer or a write is under way */
 	int64_t began_us;
@@ -78,7 +86,7 @@ struct home {
 	struct copy sent; /* what `copy` becomes if the transfer succeeds */
 	char sent_pack[PACK_NAME_SIZE];
 	int64_t behind_us; /* since when the copy may lack changes, or COPY_NEVER */
-	bool has_copy;     /* its row names one that is not gone */
+	bool has_copy;     /* one that is not gone; for an original, its row names it */
 	bool is_too_large;
 
 	bool is_final; /* if closed: it was packed with no process in it */
@@ -112,6 +120,7 @@ struct copy_keeper {
 	int64_t rested_us;          /* when the rest after the latest packs is over */
 	unsigned writes;
 	unsigned handovers;
+	bool is_adopting; /* one orphan at a time, because users wait for the same queue */
 	bool is_leaving;
 	json_t *moved; /* the entries that were handed over, by home_deletion_key() */
 	int64_t logged_us;
@@ -122,6 +131,16 @@ static void take_steps(struct copy_keeper *keeper, size_t visits);
 static int64_t now_us(const struct copy_keeper *keeper)
 {
 	return frontend_now_us(keeper->gateway->frontend);
+}
+
+static bool is_stray(const struct home *home)
+{
+	return home->role != ROLE_ORIGINAL && home->role != ROLE_SHARED;
+}
+
+static bool has_entry(const struct home *home)
+{
+	return home->entry[0] != '\0' && home->role != ROLE_FOREIGN;
 }
 
 /* --- The list of homes ----------------------------------------------------------------------- */
@@ -247,136 +266,6 @@ void copy_keeper_touch(struct copy_keeper *keeper, const char *entry, const char
 		touch(home);
 }
 
-/* --- The survey ------------------------------------------------------------------------------ */
-
-/* A row's history may be older than the handover, so those of this process are remembered. */
-bool copy_keeper_is_predecessor(const struct copy_keeper *keeper, const struct home_entry *entry,
-                                const struct home_row *row)
-{
-	char key[HOME_DELETION_KEY_SIZE];
-
-	if (json_object_get(keeper->moved, home_deletion_key(&entry->name, entry->rank, key)) !=
-	    NULL)
-		return true;
-	return entry->rank == row->former_rank && !row->has_set_aside && !row->may_return &&
-	       row->loss != HOME_LOSS_TOTAL;
-}
-
-/* A rival of the original is packed only once it has been renamed. Its packs would otherwise have
- * the source, and so take the place, of those of an original that was here earlier. */
-static void survey_entry(struct copy_keeper *keeper, const struct home_entry *entry)
-{
-	struct home *home = find_home(keeper, entry->id, &entry->name);
-	struct home_row row;
-
-	if (home != NULL) {
-		home->name = entry->name; /* an entry from 0.10.0 gets its server later */
-		home->rank = entry->rank;
-		return;
-	}
-	if (home_table_find(keeper->table, &entry->name, &row) &&
-	    (!entry->is_renamed || copy_keeper_is_predecessor(keeper, entry, &row)))
-		return;
-	home = get_or_create_home(keeper, entry->id, &entry->name);
-	home->rank = entry->rank;
-	home->removal_ms = entry->removal_ms;
-	home->role = entry->is_renamed ? ROLE_ASIDE : ROLE_WITHOUT_ROW;
-	home->packing.retry_us = now_us(keeper) + (keeper->period_us / 6); /* a row may be coming */
-}
-
-static void survey_row(struct copy_keeper *keeper, const struct home_row *row)
-{
-	const char *entry = find_original(keeper, row);
-	struct home *home;
-
-	if (entry == NULL)
-		return;
-	home = get_or_create_home(keeper, entry, &row->name);
-	home->rank = row->rank;
-	home->removal_ms = row->removal_ms;
-}
-
-static void continue_survey(struct copy_keeper *keeper)
-{
-	const struct home_report *report = home_report_of(keeper->gateway);
-	const struct home_entry *entry;
-	struct home_row row;
-
-	for (size_t i = 0; i < VISITS_PER_TICK && keeper->survey == SURVEY_ENTRIES; i++) {
-		entry = home_report_next(report, &keeper->position);
-		if (entry != NULL) {
-			survey_entry(keeper, entry);
-			continue;
-		}
-		keeper->survey = SURVEY_ROWS;
-		keeper->position = 0;
-	}
-	for (size_t i = 0; i < VISITS_PER_TICK && keeper->survey == SURVEY_ROWS; i++) {
-		if (home_table_next(keeper->table, &keeper->position, &row)) {
-			survey_row(keeper, &row);
-			continue;
-		}
-		keeper->survey = SURVEY_DONE;
-		QUEUE_EACH (struct home, home, &keeper->homes, link)
-			wake(home);
-	}
-}
-
-void copy_keeper_begin_survey(struct copy_keeper *keeper)
-{
-	if (keeper->survey != SURVEY_DONE)
-		return;
-	keeper->survey = SURVEY_ENTRIES;
-	keeper->position = 0;
-}
-
-bool copy_keeper_is_surveying(const struct copy_keeper *keeper)
-{
-	return keeper->survey != SURVEY_DONE;
-}
-
-static void note_if_moved(const struct home *home, const struct home_row *row)
-{
-	char key[HOME_DELETION_KEY_SIZE];
-
-	if (home->handover == HANDOVER_MOVING && row->original.disk == home->copy.place.disk &&
-	    row->former_rank == home->rank)
-		(void)json_object_set_new(home->keeper->moved,
-		                          home_deletion_key(&home->name, home->rank, key),
-		                          json_true());
-}
-
-/* Read the home's row, and bring its role up to date. Returns false if it is no longer to be
- * packed. */
-static bool classify(struct home *home, struct home_row *ret)
-{
-	const struct home_table *table = home->keeper->table;
-	const bool has_row = home->role != ROLE_SHARED && home_table_find(table, &home->name, ret);
-	uint64_t generation = 0;
-
-	if (home->role == ROLE_SHARED)
-		return true;
-	if (has_row && find_home_of_row(home->keeper, ret) == home) {
-		home->role = ROLE_ORIGINAL;
-		home->has_copy = !home_table_is_gone(table, ret->copy.disk);
-		generation = ret->generation;
-	} else if (has_row && home->role != ROLE_ASIDE) {
-		note_if_moved(home, ret);
-		return false;
-	} else if (home->role == ROLE_ORIGINAL ||
-	           home_table_covers_entry(table, &home->name, home->rank) ||
-	           home_table_covers_pack(table, &home->name, home->removal_ms, UINT64_MAX)) {
-		return false;
-	}
-	if (generation != home->generation) {
-		home->generation = generation;
-		home->copy = (struct copy){0};
-		home->packing = (struct failures){0};
-		touch(home);
-	}
-	return true;
-}
-
 /* --- Members --------------------------------------------------------------------------------- */
 
 static bool is_serving(const struct copy_keeper *keeper, const struct home_member *member)
@@ -401,6 +290,20 @@ static bool is_staying(const struct copy_keeper *keeper, const struct home_membe
 static bool can_hold_copies(const struct copy_keeper *keeper, const struct home_member *member)
 {
 	return member->disk != home_table_self(keeper->table).disk && is_staying(keeper, member);
+}
+
+/* Return whether a member that stays serves with this disk. */
+static bool is_served(const struct copy_keeper *keeper, uint64_t disk)
+{
+	size_t n;
+	const struct home_member *members = home_table_members(keeper->table, &n);
+
+	for (const struct home_member *member = members; member < members + n; member++) {
+		if (member->disk == disk && is_staying(keeper, member) &&
+		    is_serving(keeper, member))
+			return true;
+	}
+	return false;
 }
 
 bool copy_keeper_has_other_disk(const struct copy_keeper *keeper, uint64_t disk, bool must_serve)
@@ -472,7 +375,7 @@ static const struct home_member *find_holder(const struct home *home, struct hom
 
 /* Return the member that is to have the home's copy, or NULL. The homes spread evenly, and one
  * whose transfers fail tries each member in turn. */
-static const struct home_member *choose_holder(const struct home *home, const struct home_row *row,
+static const struct home_member *choose_holder(const struct home *home, struct home_place recorded,
                                                bool has_changes)
 {
 	const struct copy_keeper *keeper = home->keeper;
@@ -482,10 +385,10 @@ static const struct home_member *choose_holder(const struct home *home, const st
 	const struct home_member *members = home_table_members(keeper->table, &n);
 	const struct home_member *holder = find_holder(home, home->copy.place, has_changes);
 	const uint32_t hash =
-	    fnv32_text(fnv32_text(FNV32_BASIS, row->name.owner), row->name.server);
+	    fnv32_text(fnv32_text(FNV32_BASIS, home->name.owner), home->name.server);
 
 	if (holder == NULL)
-		holder = find_holder(home, row->copy, has_changes);
+		holder = find_holder(home, recorded, has_changes);
 	if (holder != NULL && home->copying.count < FAILURES_TO_SWITCH)
 		return holder;
 	for (size_t i = 0; i < n && n_candidates < MEMBERS_MAX; i++) {
@@ -495,6 +398,192 @@ static const struct home_member *choose_holder(const struct home *home, const st
 	if (n_candidates == 0)
 		return NULL;
 	return candidates[((hash >> 8) + home->copying.count) % n_candidates];
+}
+
+/* --- The survey ------------------------------------------------------------------------------ */
+
+/* A row's history may be older than the handover, so those of this process are remembered. */
+bool copy_keeper_is_predecessor(const struct copy_keeper *keeper, const struct home_entry *entry,
+                                const struct home_row *row)
+{
+	char key[HOME_DELETION_KEY_SIZE];
+
+	if (json_object_get(keeper->moved, home_deletion_key(&entry->name, entry->rank, key)) !=
+	    NULL)
+		return true;
+	return entry->rank == row->former_rank && !row->has_set_aside && !row->may_return &&
+	       row->loss != HOME_LOSS_TOTAL;
+}
+
+static void survey_entry(struct copy_keeper *keeper, const struct home_entry *entry)
+{
+	struct home *home = find_home(keeper, entry->id, &entry->name);
+	struct home_row row;
+	bool has_row;
+
+	if (home != NULL) {
+		home->name = entry->name; /* an entry from 0.10.0 gets its server later */
+		home->rank = entry->rank;
+		return;
+	}
+	has_row = home_table_find(keeper->table, &entry->name, &row);
+	if (has_row && (entry->rank == row.rank || copy_keeper_is_predecessor(keeper, entry, &row)))
+		return;
+	home = get_or_create_home(keeper, entry->id, &entry->name);
+	home->rank = entry->rank;
+	home->removal_ms = entry->removal_ms;
+	if (entry->is_renamed)
+		home->role = ROLE_ASIDE;
+	else
+		home->role = has_row ? ROLE_RIVAL : ROLE_WITHOUT_ROW;
+	if (!keeper->is_leaving) /* it may be about to become the original */
+		home->packing.retry_us = now_us(keeper) + (keeper->period_us / 6);
+}
+
+/* If a home that had no row has one now, it has become the original or a stray of another kind. */
+bool copy_keeper_is_in_charge(const struct copy_keeper *keeper, const struct pack_info *pack)
+{
+	const uint64_t disk = home_table_self(keeper->table).disk;
+	const struct home_name name = copy_name_of(pack);
+	struct home_row row;
+
+	if (!copy_is_of_stray(pack) || disk == 0 || copy_disk_of(pack) == disk)
+		return false;
+	if (copy_is_in_reserve(keeper->table, pack) &&
+	    (!keeper->is_leaving || is_served(keeper, copy_disk_of(pack))))
+		return false;
+	if (pack->kind != PACK_KIND_ASIDE && home_table_find(keeper->table, &name, &row))
+		return false;
+	return !copy_is_deleted(keeper->table, pack) &&
+	       copy_find_latest(keeper->store, pack->owner, pack->source) == pack;
+}
+
+void copy_keeper_survey_pack(struct copy_keeper *keeper, const struct pack_info *pack)
+{
+	const struct home_name name = copy_name_of(pack);
+	struct home *home;
+
+	if (!copy_keeper_is_in_charge(keeper, pack))
+		return;
+	home = get_or_create_home(keeper, pack->source, &name);
+	home->role = ROLE_FOREIGN;
+	home->schedule.changed_us = COPY_NEVER;
+	memcpy(home->source, pack->source, sizeof home->source);
+}
+
+static void survey_row(struct copy_keeper *keeper, const struct home_row *row)
+{
+	const char *entry = find_original(keeper, row);
+	struct home *home;
+
+	if (entry == NULL)
+		return;
+	home = get_or_create_home(keeper, entry, &row->name);
+	home->rank = row->rank;
+	home->removal_ms = row->removal_ms;
+}
+
+static void continue_survey(struct copy_keeper *keeper)
+{
+	const struct home_report *report = home_report_of(keeper->gateway);
+	const struct home_entry *entry;
+	struct home_row row;
+
+	for (size_t i = 0; i < VISITS_PER_TICK && keeper->survey == SURVEY_ENTRIES; i++) {
+		entry = home_report_next(report, &keeper->position);
+		if (entry != NULL) {
+			survey_entry(keeper, entry);
+			continue;
+		}
+		keeper->survey = SURVEY_ROWS;
+		keeper->position = 0;
+	}
+	for (size_t i = 0; i < VISITS_PER_TICK && keeper->survey == SURVEY_ROWS; i++) {
+		if (home_table_next(keeper->table, &keeper->position, &row)) {
+			survey_row(keeper, &row);
+			continue;
+		}
+		keeper->survey = SURVEY_DONE;
+		QUEUE_EACH (struct home, home, &keeper->homes, link)
+			wake(home);
+	}
+}
+
+void copy_keeper_begin_survey(struct copy_keeper *keeper)
+{
+	if (keeper->survey != SURVEY_DONE)
+		return;
+	keeper->survey = SURVEY_ENTRIES;
+	keeper->position = 0;
+}
+
+bool copy_keeper_is_surveying(const struct copy_keeper *keeper)
+{
+	return keeper->survey != SURVEY_DONE;
+}
+
+static void note_if_moved(const struct home *home, const struct home_row *row)
+{
+	char key[HOME_DELETION_KEY_SIZE];
+
+	if (home->handover == HANDOVER_MOVING && row->original.disk == home->copy.place.disk &&
+	    row->former_rank == home->rank)
+		(void)json_object_set_new(home->keeper->moved,
+		                          home_deletion_key(&home->name, home->rank, key),
+		                          json_true());
+}
+
+static const struct pack_info *find_latest(const struct home *home)
+{
+	return copy_find_latest(home->keeper->store, home->name.owner, home->source);
+}
+
+/* Return whether a home that is not the original keeps its role. row is NULL if there is none. */
+static bool is_still_stray(const struct home *home, const struct home_row *row)
+{
+	const struct home_table *table = home->keeper->table;
+
+	if (!is_stray(home) || home_table_covers_entry(table, &home->name, home->rank) ||
+	    home_table_covers_pack(table, &home->name, home->removal_ms, UINT64_MAX))
+		return false;
+	if (row == NULL)
+		return home->role != ROLE_RIVAL;
+	if (home->role == ROLE_WITHOUT_ROW || home->rank == row->rank)
+		return false;
+	return home->role == ROLE_ASIDE ||
+	       home_report_find_rank(home_report_of(home->keeper->gateway), &home->name) ==
+	           home->rank;
+}
+
+/* Read the home's row, and bring its role up to date. Returns false if it is to be forgotten. */
+static bool classify(struct home *home, struct home_row *ret)
+{
+	const struct home_table *table = home->keeper->table;
+	uint64_t generation = 0;
+	bool has_row;
+
+	if (home->role == ROLE_SHARED)
+		return true;
+	if (home->role == ROLE_FOREIGN)
+		return find_latest(home) != NULL &&
+		       copy_keeper_is_in_charge(home->keeper, find_latest(home));
+	has_row = home_table_find(table, &home->name, ret);
+	if (has_row && find_home_of_row(home->keeper, ret) == home) {
+		home->role = ROLE_ORIGINAL;
+		home->has_copy = !home_table_is_gone(table, ret->copy.disk);
+		generation = ret->generation;
+	} else if (!is_still_stray(home, has_row ? ret : NULL)) {
+		if (has_row)
+			note_if_moved(home, ret);
+		return false;
+	}
+	if (generation != home->generation) {
+		home->generation = generation;
+		home->copy = (struct copy){0};
+		home->packing = (struct failures){0};
+		touch(home);
+	}
+	return true;
 }
 
 /* --- Steps ----------------------------------------------------------------------------------- */
@@ -539,10 +628,27 @@ static void record_failure(struct home *home, struct failures *failures, const c
 		set_handover(home, HANDOVER_OPEN);
 }
 
+/* Return the cause of a step that keeps failing, or NULL. */
+static const char *find_failure(const struct home *home)
+{
+	if (home->packing.count >= FAILURES_TO_REPORT)
+		return home->packing.cause;
+	return home->copying.count >= FAILURES_TO_REPORT ? home->copying.cause : NULL;
+}
+
 static enum home_activity find_activity(const struct home *home)
 {
 	return upstream_set_find_home_activity(home->keeper->gateway->config.upstreams,
 	                                       home->entry);
+}
+
+/* Return whether the home is to be packed for the last time, now that its instances have stopped.
+ */
+static bool is_closed(const struct home *home)
+{
+	if (home->handover != HANDOVER_CLOSED && !(is_stray(home) && home->keeper->is_leaving))
+		return false;
+	return find_activity(home) == HOME_STOPPED;
 }
 
 static void record_pack(struct home *home, const struct pack_info *pack)
@@ -551,16 +657,16 @@ static void record_pack(struct home *home, const struct pack_info *pack)
 	const bool is_running = is_locked || find_activity(home) != HOME_STOPPED;
 
 	copy_schedule_finish(&home->schedule, home->began_us, now_us(home->keeper), is_running);
-	home->is_final =
-	    home->handover == HANDOVER_CLOSED && home->schedule.changed_us == COPY_NEVER;
+	if (pack != NULL)
+		memcpy(home->source, pack->source, sizeof home->source);
+	home->is_final = is_closed(home) && home->schedule.changed_us == COPY_NEVER;
 	home->is_too_large = false;
 	home->packing.retry_us = now_us(home->keeper) + RETRY_US;
 	/* A process that has been stopped has a moment to exit. */
-	if (home->handover == HANDOVER_CLOSED && is_locked &&
-	    now_us(home->keeper) - home->schedule.used_us > EXIT_US)
+	if (is_closed(home) && is_locked && now_us(home->keeper) - home->schedule.used_us > EXIT_US)
 		record_failure(home, &home->packing, "a process that erlmcp cannot stop uses it",
 		               "");
-	else if (home->handover != HANDOVER_CLOSED || home->is_final)
+	else if (!is_closed(home) || home->is_final)
 		home->packing.count = 0;
 }
 
@@ -599,7 +705,7 @@ static enum pack_kind kind_of(const struct home *home)
 {
 	if (home->role == ROLE_SHARED)
 		return PACK_KIND_SHARED;
-	if (home->role == ROLE_ASIDE)
+	if (home->role == ROLE_ASIDE || home->role == ROLE_RIVAL)
 		return PACK_KIND_ASIDE;
 	return home_owner_is_user(home->name.owner) ? PACK_KIND_USER : PACK_KIND_CLUSTER;
 }
@@ -612,11 +718,12 @@ static bool needs_pack(struct home *home)
 	const bool is_behind =
 	    now - MAX(home->schedule.changed_us, home->schedule.used_us) >= 3 * keeper->period_us;
 
-	if (home->entry[0] == '\0' || keeper->packing != NULL || now < home->packing.retry_us)
+	if (!has_entry(home) || keeper->packing != NULL || now < home->packing.retry_us)
 		return false;
+	if (is_closed(home))
+		return !home->is_final;
 	if (home->handover != HANDOVER_OPEN)
-		return home->handover == HANDOVER_CLOSED && !home->is_final &&
-		       find_activity(home) == HOME_STOPPED;
+		return false;
 	if (urgency != COPY_DUE_BETWEEN_CALLS)
 		return urgency == COPY_DUE;
 	/* Short rests add up, because they can end only with a tick. */
@@ -672,7 +779,7 @@ void copy_keeper_on_sent(struct copy_keeper *keeper, void *owner, enum copy_verd
 		record_failure(home, &home->copying, causes[verdict], "");
 	}
 	/* The home is still there, so it can be packed again. */
-	if (verdict == COPY_DAMAGED && home->copying.count > 1 && home->entry[0] != '\0')
+	if (verdict == COPY_DAMAGED && home->copying.count > 1 && has_entry(home))
 		pack_store_delete(keeper->store, home->sent_pack, on_damaged_pack_deleted, home);
 	else
 		end_step(home);
@@ -683,22 +790,22 @@ static bool is_known_to_have(struct copy_version known, const struct pack_info *
 	return pack == NULL || !copy_version_is_newer(copy_version_of(pack), known);
 }
 
-/* Send the pack that a member lacks. Returns false if it lacks none. */
-static bool send_missing_pack(struct home *home, const struct home_row *row,
-                              const struct home_member *holder, const struct pack_info *newest)
+/* Send the pack that a member lacks. stopped may be NULL. Returns false if it lacks none. */
+static bool send_missing_pack(struct home *home, const struct home_member *holder,
+                              const struct pack_info *newest, const struct pack_info *stopped)
 {
 	const struct copy_keeper *keeper = home->keeper;
 	const struct pack_info *pack = newest;
-	struct copy_offer offer = {.name = row->name,
-	                           .generation = row->generation,
-	                           .from_disk = row->original.disk,
+	struct copy_offer offer = {.name = home->name,
+	                           .generation = home->generation,
+	                           .from_disk = home_table_self(keeper->table).disk,
 	                           .to_disk = holder->disk};
 
 	home->sent = (struct copy){.place = {holder->id, holder->disk}, .process = holder->process};
 	if (home->copy.process == holder->process && home->copy.place.disk == holder->disk)
 		home->sent = home->copy;
 	if (is_known_to_have(home->sent.newest, pack)) {
-		pack = copy_find_pack(keeper->store, row, true);
+		pack = stopped;
 		if (is_known_to_have(home->sent.stopped, pack))
 			return false;
 	} else {
@@ -734,24 +841,30 @@ static bool begin_write(struct home *home)
 	return true;
 }
 
+/* Take the second step. Returns true if the copy is complete. recorded is its place in the row. */
+static bool complete_copy(struct home *home, struct home_place recorded,
+                          const struct pack_info *newest, const struct pack_info *stopped)
+{
+	const struct home_member *holder =
+	    choose_holder(home, recorded, !is_known_to_have(home->copy.newest, newest));
+
+	if (holder == NULL)
+		record_failure(home, &home->copying, "no other member can take it", "");
+	return holder != NULL && !send_missing_pack(home, holder, newest, stopped);
+}
+
 /* Take the second or third step. Returns true if the copy is complete and on record. */
 static bool update_copy(struct home *home, struct home_row *row)
 {
 	const struct copy_keeper *keeper = home->keeper;
 	const struct pack_info *newest = copy_find_pack(keeper->store, row, false);
-	const struct home_member *holder;
 
 	if (newest == NULL) {
 		if (row->is_packed || home->is_final)
 			record_failure(home, &home->copying, "its pack is missing", "");
 		return false;
 	}
-	holder = choose_holder(home, row, !is_known_to_have(home->copy.newest, newest));
-	if (holder == NULL) {
-		record_failure(home, &home->copying, "no other member can take it", "");
-		return false;
-	}
-	if (send_missing_pack(home, row, holder, newest))
+	if (!complete_copy(home, row->copy, newest, copy_find_pack(keeper->store, row, true)))
 		return false;
 	if (row->copy.member != home->copy.place.member ||
 	    row->copy.disk != home->copy.place.disk) {
@@ -763,6 +876,72 @@ static bool update_copy(struct home *home, struct home_row *row)
 	home->copying = (struct failures){0};
 	home->behind_us = home->schedule.changed_us;
 	return true;
+}
+
+/* --- Strays ---------------------------------------------------------------------------------- */
+
+/* Take the second step. Returns true if the copy is complete. */
+static bool update_stray_copy(struct home *home)
+{
+	const struct pack_info *latest = find_latest(home);
+
+	home->has_copy = !home_table_is_gone(home->keeper->table, home->copy.place.disk);
+	if (latest == NULL || !complete_copy(home, (struct home_place){0}, latest, NULL))
+		return false;
+	home->copying = (struct failures){0};
+	home->behind_us = home->schedule.changed_us;
+	return true;
+}
+
+static void on_orphan_deleted(void *arg, const struct pack_result *result)
+{
+	struct home *home = arg;
+
+	if (result->outcome != PACK_DONE)
+		record_failure(home, &home->copying, "its pack cannot be deleted", result->message);
+	home->keeper->is_adopting = false;
+	end_step(home);
+}
+
+/* The entry exists if an earlier attempt has ended before the deletion. */
+static void on_orphan_unpacked(void *arg, const struct pack_result *result)
+{
+	struct home *home = arg;
+	struct copy_keeper *keeper = home->keeper;
+
+	if (result->outcome == PACK_DONE || result->outcome == PACK_EXISTS) {
+		home_report_refresh(home_report_of(keeper->gateway));
+		pack_store_delete(keeper->store, home->source, on_orphan_deleted, home);
+		return;
+	}
+	record_failure(home, &home->copying, "unpacking it has failed", result->message);
+	keeper->is_adopting = false;
+	end_step(home);
+}
+
+/* The entry gets a new rank. With its former one, it could pass for an original that it has become
+ * since this pack was made. */
+static void adopt(struct home *home, const struct pack_info *orphan)
+{
+	char entry[HOME_ENTRY_ID_SIZE];
+
+	if (home->keeper->is_adopting)
+		return;
+	memcpy(entry, orphan->source, sizeof entry);
+	memcpy(entry, HOME_SET_ASIDE_PREFIX, sizeof HOME_SET_ASIDE_PREFIX - 1);
+	home->keeper->is_adopting = true;
+	begin_step(home);
+	pack_store_unpack(home->keeper->store, orphan->name, entry, on_orphan_unpacked, home);
+}
+
+bool copy_keeper_has_sent_stray(const struct copy_keeper *keeper, const char *entry_or_source,
+                                const char **ret_obstacle)
+{
+	const struct home *home = find_home(keeper, entry_or_source, &(struct home_name){0});
+
+	*ret_obstacle = home == NULL ? NULL : find_failure(home);
+	return home != NULL && is_stray(home) && !home->is_busy && home->behind_us == COPY_NEVER &&
+	       (home->is_final || !has_entry(home)) && is_served(keeper, home->copy.place.disk);
 }
 
 /* --- Handovers ------------------------------------------------------------------------------- */
@@ -837,7 +1016,7 @@ bool copy_keeper_is_leaving(const struct copy_keeper *keeper)
 	return keeper->is_leaving;
 }
 
-/* A home without a row cannot move, nor can one that stands in, so they are served to the end. */
+/* A home without a row cannot move, so it is served to the end. */
 enum copy_access copy_keeper_find_access(const struct copy_keeper *keeper,
                                          const struct home_name *name)
 {
@@ -848,8 +1027,7 @@ enum copy_access copy_keeper_find_access(const struct copy_keeper *keeper,
 
 	if (home_table_find(keeper->table, name, &row)) {
 		home = find_home_of_row(keeper, &row);
-		is_here =
-		    row.original.disk == self.disk || (is_here && row.stand_in == self.member);
+		is_here = row.original.disk == self.disk;
 	}
 	if (home != NULL && home->handover != HANDOVER_OPEN)
 		return home->handover == HANDOVER_HELD ? COPY_ACCESS_HELD : COPY_ACCESS_CLOSED;
@@ -863,11 +1041,7 @@ const char *copy_keeper_find_obstacle(const struct copy_keeper *keeper, const st
 
 	if (!is_patient && find_original(keeper, row) == NULL)
 		return "its directory is missing from this disk";
-	if (home == NULL)
-		return NULL;
-	if (home->packing.count >= FAILURES_TO_REPORT)
-		return home->packing.cause;
-	return home->copying.count >= FAILURES_TO_REPORT ? home->copying.cause : NULL;
+	return home == NULL ? NULL : find_failure(home);
 }
 
 /* --- Taking the steps in turn ---------------------------------------------------------------- */
@@ -905,6 +1079,27 @@ static void visit_original(struct home *home, struct home_row *row)
 		await_change(home);
 }
 
+static void visit_stray(struct home *home)
+{
+	const struct copy_keeper *keeper = home->keeper;
+	const struct pack_info *foreign = has_entry(home) ? NULL : find_latest(home);
+
+	if (needs_pack(home)) {
+		start_pack(home);
+		return;
+	}
+	if (now_us(keeper) < home->copying.retry_us)
+		return;
+	if (foreign != NULL && foreign->kind == PACK_KIND_ASIDE && !keeper->is_leaving) {
+		adopt(home, foreign);
+		return;
+	}
+	if (copy_keeper_has_other_disk(keeper, 0, false) && !update_stray_copy(home))
+		return;
+	if (!keeper->is_leaving)
+		await_change(home);
+}
+
 static void visit(struct home *home)
 {
 	struct home_row row;
@@ -913,6 +1108,8 @@ static void visit(struct home *home)
 		forget(home);
 	else if (home->role == ROLE_ORIGINAL)
 		visit_original(home, &row);
+	else if (is_stray(home))
+		visit_stray(home);
 	else if (needs_pack(home))
 		start_pack(home);
 	else
@@ -968,7 +1165,7 @@ struct copy_counts copy_keeper_count(const struct copy_keeper *keeper)
 	struct copy_counts counts = {0};
 
 	QUEUE_EACH (const struct home, home, &keeper->homes, link) {
-		if (home->role != ROLE_ORIGINAL && home->role != ROLE_WITHOUT_ROW)
+		if (home->role == ROLE_SHARED || home->role == ROLE_FOREIGN)
 			continue;
 		counts.homes++;
 		counts.too_large += home->is_too_large;

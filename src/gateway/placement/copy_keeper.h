@@ -8,9 +8,13 @@
  *   3. Record the copy in its row, if that names another place. A row therefore names only a copy
  *      that is complete, and its predecessor is kept until then.
  *
- * Homes without a row, those that are set aside and those of "shared" servers are only packed, for
- * backups. What the copies contain is remembered only while both processes live, and is then asked
- * again.
+ * What the copies contain is remembered only while both processes live, and is then asked again.
+ * The homes of "shared" servers are only packed, for backups.
+ *
+ * A *stray* is a home that is set aside, stands in for the original, or has no row. It takes only
+ * the first two steps, with its newest pack. Once its disk is gone, that pack is an *orphan*, and
+ * its holder takes over. It unpacks a home that was set aside, which is then a stray of its own. It
+ * copies any other pack, which home_rules.h can make the original.
  *
  * While the node is leaving, a few homes at a time go through a *handover*, and the others are
  * served as usual:
@@ -18,6 +22,8 @@
  *   OPEN -> HELD    new calls for the home wait, and those that were admitted finish
  *        -> CLOSED  its instances stop and cannot start; it then takes the three steps
  *        -> MOVING  the write that makes its copy the original may take effect
+ *
+ * A stray's instances go elsewhere, and it is then packed and sent.
  *
  * Any failure opens it again, but MOVING ends only when the row has changed, if need be by a write
  * that changes nothing else. So no process uses a home between its last pack and its move.
@@ -41,6 +47,8 @@ void copy_keeper_free(struct copy_keeper *keeper);
 
 /* Begin a survey, unless one is under way. It also makes each home check its copy's member. */
 void copy_keeper_begin_survey(struct copy_keeper *keeper);
+/* Add one of the store's packs to it. Only an orphan matters, or any stray's while leaving. */
+void copy_keeper_survey_pack(struct copy_keeper *keeper, const struct pack_info *pack);
 /* Return whether one is under way. */
 bool copy_keeper_is_surveying(const struct copy_keeper *keeper);
 /* Do what is due. Call it on every tick at which the store is loaded. */
@@ -77,6 +85,12 @@ enum copy_access copy_keeper_find_access(const struct copy_keeper *keeper,
  * or else NULL. With is_patient, it may be that the disk's report has yet to find it. */
 const char *copy_keeper_find_obstacle(const struct copy_keeper *keeper, const struct home_row *row,
                                       bool is_patient);
+/* Return whether a pack that was made elsewhere needs this node to make another copy of it. */
+bool copy_keeper_is_in_charge(const struct copy_keeper *keeper, const struct pack_info *pack);
+/* Return whether a member that stays has all files of the stray with this entry ID, or of the pack
+ * with this source. If not, *ret_obstacle is as from copy_keeper_find_obstacle(). */
+bool copy_keeper_has_sent_stray(const struct copy_keeper *keeper, const char *entry_or_source,
+                                const char **ret_obstacle);
 /* Return whether the original of row was made from this entry, and has all of its files. */
 bool copy_keeper_is_predecessor(const struct copy_keeper *keeper, const struct home_entry *entry,
                                 const struct home_row *row);

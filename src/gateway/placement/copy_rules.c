@@ -1,6 +1,7 @@
 #include "gateway/placement/copy_rules.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -136,12 +137,44 @@ const struct pack_info *copy_find_pack(const struct pack_store *store, const str
 	return newest;
 }
 
+bool copy_is_of_stray(const struct pack_info *pack)
+{
+	return pack->generation == 0 && pack->kind != PACK_KIND_SHARED;
+}
+
+uint64_t copy_disk_of(const struct pack_info *pack)
+{
+	return strtoull(pack->disk, NULL, 16);
+}
+
+const struct pack_info *copy_find_latest(const struct pack_store *store, const char *owner,
+                                         const char *source)
+{
+	const struct pack_info *latest = NULL;
+	const struct pack_info *pack = NULL;
+
+	while ((pack = pack_store_next(store, owner, pack)) != NULL) {
+		if (strcmp(pack->source, source) == 0 &&
+		    (latest == NULL || pack->time_ms > latest->time_ms))
+			latest = pack;
+	}
+	return latest;
+}
+
+bool copy_is_in_reserve(const struct home_table *table, const struct pack_info *pack)
+{
+	return copy_is_of_stray(pack) && copy_disk_of(pack) != home_table_self(table).disk &&
+	       !home_table_is_gone(table, copy_disk_of(pack));
+}
+
 /* A deletion's generation says nothing about the packs of homes that were not the original. */
 bool copy_is_deleted(const struct home_table *table, const struct pack_info *pack)
 {
-	const struct home_name name = copy_name_of(pack);
 	const bool had_row = copy_is_of_original(pack) && pack->generation != 0;
+	struct home_name name = copy_name_of(pack);
 
+	if (name.server[0] == '\0')
+		memcpy(name.server, COPY_UNKNOWN_SERVER, sizeof COPY_UNKNOWN_SERVER);
 	if (had_row)
 		return home_table_covers_pack(table, &name, pack->removal_ms, pack->generation);
 	return home_table_covers_pack(table, &name, pack->removal_ms, UINT64_MAX) ||

@@ -22,6 +22,9 @@ enum { COPY_PERIOD_MS = 60000 }; /* the default */
 
 #define COPY_NEVER INT64_MAX
 
+/* In a deletion, this stands for the server of a home that only 0.10.0 has used. */
+#define COPY_UNKNOWN_SERVER "?"
+
 /* The timing of one home's packs. Set the period and the phase, and touch it. */
 struct copy_schedule {
 	int64_t period_us;
@@ -69,6 +72,17 @@ const struct pack_info *copy_next_pack(const struct pack_store *store, const str
  * packs of running instances are disregarded. */
 const struct pack_info *copy_find_pack(const struct pack_store *store, const struct home_row *row,
                                        bool stopped_only);
+
+/* Return whether a pack is of a *stray*: a home of a user or of a "cluster" server that was not the
+ * original of a row. */
+bool copy_is_of_stray(const struct pack_info *pack);
+/* Return the disk on which a pack was made. */
+uint64_t copy_disk_of(const struct pack_info *pack);
+/* Return the latest of an owner's packs with this source, or NULL. */
+const struct pack_info *copy_find_latest(const struct pack_store *store, const char *owner,
+                                         const char *source);
+/* Return whether a stray's pack is the copy of a home on another disk, which is at most away. */
+bool copy_is_in_reserve(const struct home_table *table, const struct pack_info *pack);
 
 /* Return whether a recorded deletion, or a removal of its user, covers a pack. */
 bool copy_is_deleted(const struct home_table *table, const struct pack_info *pack);

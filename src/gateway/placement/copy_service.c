@@ -7,10 +7,12 @@
 #include "gateway/frontend/frontend.h"
 #include "gateway/placement/copy_holder.h"
 #include "gateway/placement/copy_keeper.h"
+#include "gateway/placement/home_census.h"
 #include "gateway/placement/home_report.h"
 #include "gateway/placement/home_table.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "replication/store/store.h"
 #include "upstream/home_processes.h"
 #include "upstream/homes.h"
@@ -32,14 +34,15 @@ struct copy_service {
 	struct copy_link *link;
 	struct copy_keeper *keeper;
 	struct copy_holder holder;
+	struct home_census *census; /* the latest, or NULL */
 	int64_t period_us;
 
 	int64_t load_us; /* when to list the disk next; COPY_NEVER while that is in progress */
 	bool has_load_failed;
 	int64_t loading_us; /* when the latest listing began */
 	int64_t listed_us;  /* likewise for the latest that succeeded */
-	json_t *listed;  /* its homes as [SERVER, USER], but not the "shared" ones; may be NULL */
-	int64_t used_us; /* when such a home was last used, or 0 */
+	json_t *listed;     /* its homes as [SERVER, USER, ID], except "shared" ones; or NULL */
+	int64_t used_us;    /* when such a home was last used, or 0 */
 
 	uint64_t changes; /* of the table, when the latest survey began */
 	int64_t surveyed_us;
@@ -123,8 +126,10 @@ void copies_open(struct gateway *gw)
 	                                                      .may_release = may_release,
 	                                                      .on_released = on_released});
 	service->keeper = copy_keeper_new(gw, service->store, service->link, service->period_us);
-	service->holder = (struct copy_holder){
-	    .table = service->table, .store = service->store, .link = service->link};
+	service->holder = (struct copy_holder){.table = service->table,
+	                                       .store = service->store,
+	                                       .link = service->link,
+	                                       .keeper = service->keeper};
 	gw->copies = service;
 }
 
@@ -134,6 +139,7 @@ void copies_free(struct gateway *gw)
 
 	if (service == NULL)
 		return;
+	home_census_free(service->census);
 	copy_keeper_free(service->keeper);
 	copy_link_free(service->link);
 	json_decref(service->listed);
@@ -169,9 +175,9 @@ static void on_loaded(void *arg, const struct pack_result *result)
 		if (is_shared(service, home))
 			copy_keeper_touch(service->keeper, home->entry, home->server);
 		else
-			(void)json_array_append_new(
-			    service->listed,
-			    json_pack("[o, o]", json_text(home->server), json_text(home->user)));
+			(void)json_array_append_new(service->listed,
+			                            json_pack("[o, o, s]", json_text(home->server),
+			                                      json_text(home->user), home->entry));
 	}
 }
 
@@ -214,11 +220,22 @@ static void report(struct copy_service *service)
 	                     sizeof counts);
 }
 
+/* The node that gave the command has stopped, perhaps after it had recorded this one as retired. */
+static void abandon_handover(struct copy_service *service)
+{
+	const struct home_member *self =
+	    home_table_find_member(service->table, home_table_self(service->table).member);
+
+	service->lease_until_us = 0;
+	if (self != NULL && self->is_retired && is_ready(service))
+		home_table_retire(service->table, self->name, false, NULL, NULL);
+}
+
 /* The homes stay where they are if another member has the same disk, or none could take them. */
 static void update_leaving(struct copy_service *service)
 {
-	if (now_us(service) >= service->lease_until_us)
-		service->lease_until_us = 0;
+	if (service->lease_until_us != 0 && now_us(service) >= service->lease_until_us)
+		abandon_handover(service);
 	if (service->lease_until_us == 0)
 		copy_keeper_set_leaving(service->keeper, false);
 	else if (is_ready(service))
@@ -251,8 +268,12 @@ void copies_tick(struct gateway *gw)
 
 void copies_on_message(struct gateway *gw, uint64_t from, struct bytes_view message)
 {
-	if (gw->copies != NULL && !gw->closing)
+	if (gw->copies == NULL || gw->closing)
+		return;
+	if (message.at[0] == COPY_MESSAGE)
 		copy_link_on_message(gw->copies->link, from, message);
+	else
+		home_census_on_message(gw->copies->census, message);
 }
 
 void copies_on_home_used(struct gateway *gw, const char *entry, const char *shared_server)
@@ -291,32 +312,15 @@ static const struct pack_info *find_newest(const struct copy_service *service,
 	return copy_find_pack(service->store, &any, false);
 }
 
-json_t *copies_list(const struct gateway *gw, const char *original)
+int64_t copies_find_time(const struct gateway *gw, const struct home_row *row)
 {
 	const struct copy_service *service = gw->copies;
-	json_t *list = json_array();
-	size_t position = 0;
-	struct home_row row;
+	const struct pack_info *pack;
 
-	while (service != NULL && home_table_next(service->table, &position, &row)) {
-		const struct home_member *member =
-		    home_table_find_member(service->table, row.original.member);
-		const struct pack_info *pack;
-
-		if (row.original.disk == home_table_self(service->table).disk ||
-		    (original[0] != '\0' && row.original.member != home_member_id(original)))
-			continue;
-		pack = find_newest(service, &row);
-		if (pack == NULL)
-			continue;
-		(void)json_array_append_new(
-		    list,
-		    json_pack("{s:o, s:o, s:o, s:o, s:I}", "server", json_text(row.name.server),
-		              "user", json_text(row.user), "owner", json_text(row.name.owner),
-		              "original", json_text(member == NULL ? "" : member->name), "time_ms",
-		              (json_int_t)pack->time_ms));
-	}
-	return list;
+	if (service == NULL || row->original.disk == home_table_self(service->table).disk)
+		return 0;
+	pack = find_newest(service, row);
+	return pack == NULL ? 0 : pack->time_ms;
 }
 
 /* --- The progress of a handover -------------------------------------------------------------- */
@@ -345,14 +349,18 @@ static bool is_patient(const struct copy_service *service)
 	return now_us(service) - service->asked_us < PATIENCE_US;
 }
 
-static const char *find_home_obstacle(const struct copy_service *service,
-                                      const struct home_row *row)
+/* Count a home that has yet to leave. cause is the obstacle that the keeper knows, or NULL. */
+static void count_home(const struct copy_service *service, const char *server, const char *user,
+                       const char *cause, struct progress *progress)
 {
 	if (!copy_keeper_has_other_disk(service->keeper, 0, false))
-		return "no other member can take it";
-	if (!copy_keeper_has_other_disk(service->keeper, 0, true) && !is_patient(service))
-		return "the members that could take it are away";
-	return copy_keeper_find_obstacle(service->keeper, row, is_patient(service));
+		cause = "no other member can take it";
+	else if (!copy_keeper_has_other_disk(service->keeper, 0, true) && !is_patient(service))
+		cause = "the members that could take it are away";
+	if (cause == NULL)
+		progress->homes++;
+	else
+		add_obstacle(progress, server, user, cause);
 }
 
 /* A home that has just been handed over has no copy yet, so the pack here still serves as one. */
@@ -390,17 +398,13 @@ static void count_rows(struct copy_service *service, struct progress *progress)
 	struct home_row row;
 
 	while (home_table_next(service->table, &position, &row)) {
-		const char *cause;
-
-		if (row.original.disk != home_table_self(service->table).disk) {
+		if (row.original.disk != home_table_self(service->table).disk)
 			count_copy(service, &row, progress);
-			continue;
-		}
-		cause = find_home_obstacle(service, &row);
-		if (cause == NULL)
-			progress->homes++;
 		else
-			add_obstacle(progress, row.name.server, row.user, cause);
+			count_home(
+			    service, row.name.server, row.user,
+			    copy_keeper_find_obstacle(service->keeper, &row, is_patient(service)),
+			    progress);
 	}
 	if (progress->copies != 0 && progress->copies != service->copies_left) {
 		service->copies_left = progress->copies;
@@ -408,27 +412,33 @@ static void count_rows(struct copy_service *service, struct progress *progress)
 	}
 }
 
-static void count_other_entries(const struct copy_service *service, struct progress *progress)
+/* A home that only 0.10.0 has used has no row, because its server is unknown. Any other home
+ * without one would be out of its user's reach on another member. */
+static void count_strays(const struct copy_service *service, struct progress *progress)
 {
 	const struct home_report *report = home_report_of(service->gateway);
+	const struct pack_info *pack = NULL;
 	const struct home_entry *entry;
 	size_t position = 0;
+	const char *cause;
 	struct home_row row;
 
 	while ((entry = home_report_next(report, &position)) != NULL) {
-		const char *server = entry->name.server;
+		const bool has_row = home_table_find(service->table, &entry->name, &row);
 
-		if (server[0] == '\0') {
-			add_obstacle(progress, server, entry->user,
-			             "nobody has used it since 0.10.0, so its server is unknown");
-		} else if (!home_table_find(service->table, &entry->name, &row)) {
-			add_obstacle(progress, server, entry->user,
+		if (has_row && (entry->rank == row.rank ||
+		                copy_keeper_is_predecessor(service->keeper, entry, &row)))
+			continue;
+		if (!has_row && !entry->is_renamed && entry->name.server[0] != '\0')
+			add_obstacle(progress, entry->name.server, entry->user,
 			             "the table of homes has no room for it");
-		} else if (entry->rank != row.rank &&
-		           !copy_keeper_is_predecessor(service->keeper, entry, &row)) {
-			add_obstacle(progress, server, entry->user,
-			             "it is set aside, and only originals are handed over");
-		}
+		else if (!copy_keeper_has_sent_stray(service->keeper, entry->id, &cause))
+			count_home(service, entry->name.server, entry->user, cause, progress);
+	}
+	while ((pack = pack_store_next(service->store, NULL, pack)) != NULL) {
+		if (copy_keeper_is_in_charge(service->keeper, pack) &&
+		    !copy_keeper_has_sent_stray(service->keeper, pack->source, &cause))
+			count_home(service, pack->server, pack->user, cause, progress);
 	}
 }
 
@@ -447,6 +457,34 @@ static bool is_report_final(struct copy_service *service)
 	return home_report_is_complete(report);
 }
 
+/* Add an obstacle for each home of the latest listing whose ID begins with prefix. */
+static void add_listed(const struct copy_service *service, const char *prefix, const char *cause,
+                       struct progress *progress)
+{
+	const json_t *home;
+	size_t i;
+
+	json_array_foreach (service->listed, i, home) {
+		if (text_starts_with(json_string_value(json_array_get(home, 2)), prefix))
+			add_obstacle(progress, json_string_value(json_array_get(home, 0)),
+			             json_string_value(json_array_get(home, 1)), cause);
+	}
+}
+
+/* These belong to no user whom the cluster knows, so the report leaves them out. */
+static void count_withheld(struct copy_service *service, struct progress *progress)
+{
+	if (service->listed_us >= service->asked_us) {
+		add_listed(service, HOME_WITHHELD_PREFIX, "it is withheld; save its files",
+		           progress);
+	} else if (service->has_load_failed && !is_patient(service)) {
+		add_obstacle(progress, "", "", "upstream_home_dir cannot be read");
+	} else {
+		progress->is_unsure = true;
+		load(service);
+	}
+}
+
 static void measure_with_table(struct copy_service *service, struct progress *progress)
 {
 	if (copy_keeper_shares_disk(service->keeper))
@@ -459,9 +497,10 @@ static void measure_with_table(struct copy_service *service, struct progress *pr
 	if (progress->blocked == 0 && copies_is_leaving(service->gateway))
 		progress->is_unsure = !is_report_final(service);
 	if (home_report_is_complete(home_report_of(service->gateway)))
-		count_other_entries(service, progress);
+		count_strays(service, progress);
 	else
 		progress->is_unsure = true;
+	count_withheld(service, progress);
 }
 
 static bool has_copies(const struct copy_service *service)
@@ -499,12 +538,7 @@ static void measure_without_table(struct copy_service *service, struct progress 
 		progress->is_unsure = has_copies(service);
 		return;
 	}
-	for (size_t i = 0; i < json_array_size(service->listed); i++) {
-		const json_t *home = json_array_get(service->listed, i);
-
-		add_obstacle(progress, json_string_value(json_array_get(home, 0)),
-		             json_string_value(json_array_get(home, 1)), cause);
-	}
+	add_listed(service, "", cause, progress);
 	if (progress->blocked == 0 && has_copies(service))
 		add_obstacle(progress, "", "", cause);
 }
@@ -539,6 +573,26 @@ json_t *copies_hand_over(struct gateway *gw)
 	                 "instances", (json_int_t)progress.instances, "homes",
 	                 (json_int_t)progress.homes, "copies", (json_int_t)progress.copies,
 	                 "blocked", (json_int_t)progress.blocked, "obstacles", progress.obstacles);
+}
+
+json_t *copies_poll_census(struct gateway *gw, const char *member,
+                           json_t *(*list_principals)(struct gateway *gw))
+{
+	struct copy_service *service = gw->copies;
+
+	if (service == NULL)
+		return json_object();
+	if (!home_census_is_open(service->census, member)) {
+		home_census_free(service->census);
+		service->census = home_census_new(gw, member, list_principals(gw));
+	}
+	return home_census_poll(service->census);
+}
+
+void copies_prolong_handover(struct gateway *gw)
+{
+	if (gw->copies != NULL && gw->copies->lease_until_us != 0)
+		gw->copies->lease_until_us = now_us(gw->copies) + COPY_HANDOVER_LEASE_US;
 }
 
 void copies_cancel_handover(struct gateway *gw)

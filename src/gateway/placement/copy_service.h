@@ -8,6 +8,7 @@
 #include "lib/base/json.h"
 
 struct gateway;
+struct home_row;
 struct provider;
 
 enum { COPY_HANDOVER_LEASE_US = 30000000 };
@@ -17,7 +18,8 @@ enum { COPY_HANDOVER_LEASE_US = 30000000 };
 void copies_open(struct gateway *gw);
 /* Do what is due, and report changed counts to the node's loop. Call it on every gateway tick. */
 void copies_tick(struct gateway *gw);
-/* Handle a COPY_MESSAGE from the process `from`. A malformed message is ignored. */
+/* Handle a COPY_MESSAGE or a HOME_ANSWER from the process `from`. A malformed message is ignored.
+ */
 void copies_on_message(struct gateway *gw, uint64_t from, struct bytes_view message);
 /* See upstream_set_ops.on_home_used. */
 void copies_on_home_used(struct gateway *gw, const char *entry, const char *shared_server);
@@ -28,7 +30,7 @@ void copies_free(struct gateway *gw);
  *
  *   state      "waiting", "done" or "impossible"; the last only once nothing else is awaited
  *   instances  those that still run in a home
- *   homes      homes whose original is still here
+ *   homes      homes that have yet to reach another member
  *   copies     copies held here that have yet to be made elsewhere
  *   obstacles  up to ten of {"server", "user", "cause"}; user is "" for a "cluster" server, and
  *              cause is a phrase such as "no other member can take it"
@@ -38,6 +40,12 @@ void copies_free(struct gateway *gw);
  * the node takes instances again, unless this is repeated within COPY_HANDOVER_LEASE_US. So keep
  * calling it until the member has been removed. */
 json_t *copies_hand_over(struct gateway *gw);
+/* Start or continue to find out whether a member of an earlier release has files (home_census.h),
+ * and return the progress likewise. */
+json_t *copies_poll_census(struct gateway *gw, const char *member,
+                           json_t *(*list_principals)(struct gateway *gw));
+/* Renew the lease of a handover, if there is one. */
+void copies_prolong_handover(struct gateway *gw);
 /* End a handover at once. Homes that have moved stay where they are. */
 void copies_cancel_handover(struct gateway *gw);
 /* Return whether this node is handing its homes over. */
@@ -56,12 +64,10 @@ enum copy_access {
 enum copy_access copies_find_access(const struct gateway *gw, const struct provider *provider,
                                     const char *principal);
 
-/* Return a new array of {"server", "user", "owner", "original", "time_ms"}, for the copies that
- * this node holds of the homes on the member named `original`, or on any member if that is "".
- * time_ms is the Unix time at which the copy was packed. */
-json_t *copies_list(const struct gateway *gw, const char *original);
+/* Return the Unix time at which this node's copy of a home was packed, or 0 if it has none. */
+int64_t copies_find_time(const struct gateway *gw, const struct home_row *row);
 
-/* The homes whose original is on this node. It is the payload of TO_NODE_COPY_COUNTS. */
+/* The homes on this node. It is the payload of TO_NODE_COPY_COUNTS. */
 struct copy_counts {
 	uint64_t homes; /* with files; without those of "shared" servers */
 	/* Of those, the ones whose copy is missing or older than promised. If no member has another

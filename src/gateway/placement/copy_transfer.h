@@ -38,7 +38,7 @@ enum copy_verdict {
 /* What the sender says with each chunk. */
 struct copy_offer {
 	struct home_name name;
-	uint64_t generation; /* of the row */
+	uint64_t generation; /* of the row, or 0 for a stray */
 	uint64_t from_disk;
 	uint64_t to_disk;
 	char pack[PACK_NAME_SIZE];

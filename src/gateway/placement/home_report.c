@@ -197,6 +197,8 @@ static bool is_pack_of(const struct home_report *report, const struct pack_info 
 {
 	if (pack->kind != PACK_KIND_USER && pack->kind != PACK_KIND_CLUSTER)
 		return false;
+	if (copy_is_in_reserve(report->table, pack))
+		return false;
 	if (pack->server[0] != '\0' && strcmp(pack->server, name->server) != 0)
 		return false;
 	if (pack->server[0] == '\0' && strcmp(pack->entry, id) != 0)

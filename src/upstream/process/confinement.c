@@ -121,7 +121,7 @@ static void begin_policy(struct buf *policy, const struct upstream_set *set)
 static void compute_id(struct buf *policy, const struct upstream *up, const char *kind,
                        struct bytes_view owner, char ret[HOME_ID_SIZE])
 {
-	if (!homes_compute_id(confinement_homes(up->set), up, kind, owner, ret))
+	if (!homes_compute_id(confinement_homes(up->set), up->config->name, kind, owner, ret))
 		policy->st = ST_NOMEM;
 }
 
@@ -246,6 +246,27 @@ static void exclude_paths(struct buf *policy, const struct upstream_set *set,
 		exclude_path(policy, set, item, json_string_value(json_array_get(paths, i)));
 }
 
+/* Backups have every user's files. The shipped units give the node the BACKUP_DIRECTORY too.
+ *
+ * They are often on a network file system, whose failure must not stop every server. Without a
+ * grant, no link there can lead to a path that the server can read, so the name is enough. */
+static void exclude_backups(struct buf *policy, const struct upstream *up)
+{
+	const char *const directories[] = {"/var/backups/erlmcp", "/var/backups/erlmcp-restore",
+	                                   getenv("BACKUP_DIRECTORY")};
+	const bool has_grants = json_array_size(json_object_get(up->config->sandbox, "read")) > 0 ||
+	                        json_array_size(json_object_get(up->config->sandbox, "write")) > 0;
+
+	for (size_t i = 0; i < ARRAY_LEN(directories); i++) {
+		if (directories[i] == NULL || directories[i][0] != '/')
+			continue;
+		if (has_grants || check_path(up->set, directories[i]) == PATH_RESPONDS)
+			exclude_path(policy, up->set, SANDBOX_PROTECT, directories[i]);
+		else
+			add_item(policy, SANDBOX_HUNG, directories[i]);
+	}
+}
+
 /* up is NULL for a process of no upstream. */
 static void hide_others(struct buf *policy, const struct upstream *up,
                         const struct upstream_set *set)
@@ -281,6 +302,7 @@ static void add_paths(struct buf *policy, const struct upstream *up, struct inst
 	if (owner.package.executable != NULL)
 		add_item(policy, SANDBOX_PACKAGE_EXECUTABLE, owner.package.executable);
 	exclude_paths(policy, set, SANDBOX_PROTECT, set->options.sandbox.protected_paths);
+	exclude_backups(policy, up);
 	hide_others(policy, up, set);
 	if (upstream_set_is_trial(set))
 		hide_others(policy, up, set->served);

@@ -194,15 +194,14 @@ const char *homes_origin(const struct homes *homes)
 }
 
 /* The names are stored, so a change of this hash would strand every user's files. */
-bool homes_compute_id(const struct homes *homes, const struct upstream *up, const char *kind,
+bool homes_compute_id(const struct homes *homes, const char *server, const char *kind,
                       struct bytes_view owner, char ret[HOME_ID_SIZE])
 {
 	unsigned char hash[EVP_MAX_MD_SIZE] = {0};
 	AUTO_BUF key = buf_with_limit(SIZE_MAX);
 	bool is_done;
 
-	buf_printf(&key, "%s\n%zu:%s%s\n", homes_origin(homes), strlen(up->config->name),
-	           up->config->name, kind);
+	buf_printf(&key, "%s\n%zu:%s%s\n", homes_origin(homes), strlen(server), server, kind);
 	buf_bytes(&key, owner.at, owner.len);
 	is_done = buf_status(&key) == ST_OK &&
 	          EVP_Digest(key.base, key.len, hash, NULL, EVP_sha256(), NULL) == 1;
@@ -218,7 +217,8 @@ int homes_find_id(struct homes *homes, const struct upstream *up, const char *pr
 
 	if (error != 0)
 		return error;
-	return homes_compute_id(homes, up, kind, text_view(principal), ret) ? 0 : ENOMEM;
+	return homes_compute_id(homes, up->config->name, kind, text_view(principal), ret) ? 0
+	                                                                                  : ENOMEM;
 }
 
 const char *homes_name_of(const char *principal)

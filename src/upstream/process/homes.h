@@ -34,10 +34,10 @@ CHECKED int homes_load_origin(struct homes *homes, const char *directory);
 /* Return the SANDBOX_ORIGIN, borrowed, or "" if it has not been loaded. */
 const char *homes_origin(const struct homes *homes);
 
-/* Write the name of the upstream's entry of this kind for owner. The origin must have been loaded.
+/* Write the name of the server's entry of this kind for owner. The origin must have been loaded.
  * Returns false if memory has run out. */
-CHECKED bool homes_compute_id(const struct homes *homes, const struct upstream *up,
-                              const char *kind, struct bytes_view owner, char ret[HOME_ID_SIZE]);
+CHECKED bool homes_compute_id(const struct homes *homes, const char *server, const char *kind,
+                              struct bytes_view owner, char ret[HOME_ID_SIZE]);
 
 /* Return the name of a key's holder, or else the principal itself. The result points into it. */
 const char *homes_name_of(const char *principal);

@@ -123,27 +123,6 @@ static int apply_fate(const char *root, const char *entry, int64_t removal_ms, f
 	return error;
 }
 
-/* Returns 0 or an errno value. */
-static int record_origin(const char *root, const char *origin)
-{
-	const char *name = launcher_format("%s/" HOME_ORIGIN_FILE, root);
-	char *draft = launcher_format("%s-XXXXXX", name);
-	int error = 0;
-	int fd;
-
-	if (origin == NULL || access(name, F_OK) == 0)
-		return 0;
-	fd = mkostemp(draft, O_CLOEXEC);
-	if (fd < 0)
-		return errno;
-	if (dprintf(fd, "%s\n", origin) < 0 || fsync(fd) != 0 || rename(draft, name) != 0) {
-		error = errno;
-		(void)unlink(draft);
-	}
-	(void)close(fd);
-	return error;
-}
-
 /* The rank comes first, while it can still tell when an earlier release last wrote the home.
  * Returns 0 or an errno value. */
 static int record_facts(const char *entry, const struct sandbox_policy *policy)
@@ -217,7 +196,7 @@ struct private_dirs home_open(const struct sandbox_policy *policy)
 	dirs.home = launcher_format("%s/home", dirs.entry);
 	dirs.tmp = launcher_format("%s/tmp", dirs.entry);
 	make_directory(launcher_format("%s/" HOME_MARKER, dirs.entry));
-	error = record_origin(root, policy->origin);
+	error = home_origin_record(root, policy->origin);
 	if (error == 0)
 		error = record_facts(dirs.entry, policy);
 	if (error != 0)
@@ -476,7 +455,7 @@ void home_sweep(struct ruleset *r, const struct sandbox_policy *policy)
 
 	if (root == NULL)
 		return;
-	(void)record_origin(root, policy->origin);
+	(void)home_origin_record(root, policy->origin);
 	discard_entries_of_removed_users(root);
 	entries = list_entries(root);
 	for (size_t i = 0; i < entries.n; i++) {

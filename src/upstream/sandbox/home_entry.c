@@ -109,6 +109,26 @@ int home_fact_replace(const char *entry, const char *name, const char *value)
 	return value == NULL ? 0 : home_fact_create(entry, name, value);
 }
 
+int home_origin_record(const char *root, const char *origin)
+{
+	char draft[PATH_MAX];
+	char name[PATH_MAX];
+	int error = 0;
+	int fd;
+
+	if (origin == NULL || access(join(root, HOME_ORIGIN_FILE, name), F_OK) == 0)
+		return 0;
+	fd = mkostemp(join(root, HOME_ORIGIN_FILE "-XXXXXX", draft), O_CLOEXEC);
+	if (fd < 0)
+		return errno;
+	if (dprintf(fd, "%s\n", origin) < 0 || fsync(fd) != 0 || rename(draft, name) != 0) {
+		error = errno;
+		(void)unlink(draft);
+	}
+	(void)close(fd);
+	return error;
+}
+
 struct home_claim home_claim_decode(const char *value, int64_t removal_ms)
 {
 	struct home_claim claim = {0};

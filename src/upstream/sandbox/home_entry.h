@@ -81,6 +81,10 @@ int home_fact_create(const char *entry, const char *name, const char *value);
 /* Write a fact, or delete it if value is NULL. Returns 0 or an errno value. */
 int home_fact_replace(const char *entry, const char *name, const char *value);
 
+/* Write the HOME_ORIGIN_FILE in the directory root, unless it exists or origin is NULL. Returns 0
+ * or an errno value. */
+int home_origin_record(const char *root, const char *origin);
+
 /* Decode the value of a fact in HOME_CLAIMS_DIRECTORY. The result is zero if it is malformed, or
  * older than the user's removal at the Unix time removal_ms. */
 struct home_claim home_claim_decode(const char *value, int64_t removal_ms);

@@ -90,13 +90,19 @@ void pack_info_set_name(struct pack_info *info)
 }
 
 /* A home without the fact keeps its source when its first use adds one of 0. */
+/* A home that is not the original may have the entry of one that was or will be, and is renamed. */
 void pack_info_set_source(struct pack_info *info)
 {
-	char key[PACK_DISK_SIZE + PACK_ENTRY_SIZE + NUMBER_SIZE];
+	char key[PACK_DISK_SIZE + HOME_OWNER_SIZE + PACK_SERVER_SIZE + (2 * NUMBER_SIZE)];
+	const int64_t removal_ms = info->has_removal ? info->removal_ms : 0;
 	unsigned char hash[EVP_MAX_MD_SIZE];
 
-	(void)snprintf(key, sizeof key, "%s %s %" PRId64, info->disk, info->entry,
-	               info->has_removal ? info->removal_ms : 0);
+	if (info->kind == PACK_KIND_ASIDE)
+		(void)snprintf(key, sizeof key, "%s %s %s %" PRId64 " %" PRId64, info->disk,
+		               info->owner, info->server, info->rank, removal_ms);
+	else
+		(void)snprintf(key, sizeof key, "%s %s %" PRId64, info->disk, info->entry,
+		               removal_ms);
 	if (EVP_Digest(key, strlen(key), hash, NULL, EVP_sha256(), NULL) != 1)
 		abort_for_lack_of_memory();
 	hex_encode(hash, PACK_SOURCE_SIZE / 2, info->source);

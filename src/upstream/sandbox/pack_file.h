@@ -65,7 +65,7 @@ struct pack_info {
 	char name[PACK_NAME_SIZE]; /* of the file; see pack_info_set_name() */
 	uint64_t bytes;            /* of the file, including the header */
 	char digest[PACK_DIGEST_SIZE];
-	char source[PACK_SOURCE_SIZE]; /* names one home: a digest of disk, entry and removal_ms */
+	char source[PACK_SOURCE_SIZE]; /* names one home; see pack_info_set_source() */
 
 	/* The facts of the entry. The names are "" if a release that stored none made it, and
 	 * nobody has used it since. Control characters are replaced with '?'. */
@@ -98,7 +98,8 @@ bool pack_entry_is_valid(const char *text);
 /* Copy text to ret, replacing control characters, and cutting it off between two characters. */
 void pack_copy_text(const char *text, char *ret, size_t size);
 
-/* Set info->source from its disk, entry and removal time. */
+/* Set info->source from its disk, entry and removal time. For PACK_KIND_ASIDE, the owner, the
+ * server and the rank take the place of the entry. */
 void pack_info_set_source(struct pack_info *info);
 
 /* Set info->name from its source, time and digest. */

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -29,10 +30,14 @@ enum {
 	CLOCK_TICK_MS = 20,        /* at least the resolution of fractional file times */
 };
 
-/* A running tar, and the launcher's end of its archive. */
+/* One run of tar. */
 struct tar {
+	const char *program;
+	struct string_list arguments;
+	bool unpacks;
+	int names_fd; /* its stdin while it packs */
 	pid_t pid;
-	int fd;
+	int fd; /* the launcher's end of the archive */
 	struct tar_stream stream;
 };
 
@@ -40,6 +45,7 @@ struct tar {
 struct packing {
 	const char *homes;
 	const char *entry;
+	const char *program; /* tar */
 	struct string_list members;
 	struct pack_scan scan;
 	int draft_fd;
@@ -139,42 +145,40 @@ static void grant_system(struct ruleset *r)
 }
 
 /* GNU tar would otherwise take a backslash in a name for an escape, unlike BusyBox's. */
-[[noreturn]] static void become_tar(struct ruleset *r, const char *program, const char *home,
-                                    char *const *argv, int archive_fd, bool unpacks)
+[[noreturn]] static void become_tar(struct ruleset *r, const struct tar *tar, const char *home,
+                                    int archive_fd)
 {
 	static struct destinations nowhere = {.policy.offline = true, .cluster_fd = -1};
 	const int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
 	char *const env[] = {launcher_format("TAR_OPTIONS=--no-unquote"), NULL};
 
-	if (null_fd < 0 || dup2(unpacks ? archive_fd : null_fd, STDIN_FILENO) < 0 ||
-	    dup2(unpacks ? null_fd : archive_fd, STDOUT_FILENO) < 0 || chdir(home) != 0)
+	if (null_fd < 0 || dup2(tar->unpacks ? archive_fd : tar->names_fd, STDIN_FILENO) < 0 ||
+	    dup2(tar->unpacks ? null_fd : archive_fd, STDOUT_FILENO) < 0 || chdir(home) != 0)
 		launcher_fail("cannot start tar: %s", strerror(errno));
 	grant_system(r);
-	ruleset_grant_private(r, program, false);
-	ruleset_grant_private(r, home, unpacks);
-	supervisor_start(r, &nowhere, argv);
+	ruleset_grant_private(r, tar->program, false);
+	ruleset_grant_private(r, home, tar->unpacks);
+	supervisor_start(r, &nowhere, tar->arguments.items);
 	(void)setrlimit(RLIMIT_DATA, &(struct rlimit){TAR_MEMORY_MAX, TAR_MEMORY_MAX});
-	(void)execve(program, argv, env);
-	launcher_fail("cannot execute %s: %s", program, strerror(errno));
+	(void)execve(tar->program, tar->arguments.items, env);
+	launcher_fail("cannot execute %s: %s", tar->program, strerror(errno));
 }
 
-static struct tar start_tar(struct ruleset *r, const char *entry, char *const *argv, bool unpacks)
+static void start_tar(struct ruleset *r, struct tar *tar, const char *entry)
 {
-	const char *program = find_tar(r);
 	const char *home = launcher_format("%s/home", entry);
-	struct tar tar = {0};
 	int ends[2];
 
 	check(pipe2(ends, O_CLOEXEC) == 0 ? 0 : errno, "create a pipe");
-	tar.fd = ends[unpacks];
-	tar.pid = fork();
-	check(tar.pid >= 0 ? 0 : errno, "start tar");
-	if (tar.pid == 0) {
-		(void)close(tar.fd);
-		become_tar(r, program, home, argv, ends[!unpacks], unpacks);
+	tar->fd = ends[tar->unpacks];
+	tar->pid = fork();
+	check(tar->pid >= 0 ? 0 : errno, "start tar");
+	if (tar->pid == 0) {
+		(void)close(tar->fd);
+		become_tar(r, tar, home, ends[!tar->unpacks]);
 	}
-	(void)close(ends[!unpacks]);
-	return tar;
+	(void)close(ends[!tar->unpacks]);
+	free((void *)tar->arguments.items);
 }
 
 /* Returns the exit status, or -1 after a signal. */
@@ -237,27 +241,44 @@ static void append_to_draft(struct packing *packing, size_t len)
 	packing->written += len;
 }
 
-/* Debian's BusyBox can neither exclude files nor read their names from one, so each is an argument.
- * Append the members from first on, as many as one tar can take, and return their number.
+/* Every process can read a command line, so tar gets the names on stdin. Debian's BusyBox can
+ * neither read names nor exclude any, and so needs each as an argument. */
+static void name_members(struct tar *tar, char *const *names, size_t n)
+{
+	uint64_t offset = 0;
+
+	tar->names_fd = memfd_create("names", MFD_CLOEXEC);
+	check(tar->names_fd >= 0 ? 0 : errno, "list the files");
+	string_list_add(&tar->arguments, launcher_format("--no-recursion"));
+	if (strcmp(basename(tar->program), "busybox") == 0) {
+		for (size_t i = 0; i < n; i++)
+			string_list_add(&tar->arguments, names[i]);
+		return;
+	}
+	string_list_add(&tar->arguments, launcher_format("--null"));
+	string_list_add(&tar->arguments, launcher_format("--files-from=-"));
+	for (size_t i = 0; i < n; offset += strlen(names[i++]) + 1)
+		check(pack_file_write(tar->names_fd, names[i], strlen(names[i]) + 1, offset),
+		      "list the files");
+}
+
+/* Append the members from first on, as many as fit on a command line, and return their number.
  *
  * GNU tar has one status for a file that is missing and for one that it has filled with zeros after
  * a read error, so that status is accepted only if members are missing. */
 static size_t append_batch(struct ruleset *r, struct packing *packing, size_t first)
 {
 	const size_t bytes_max = (size_t)MIN(sysconf(_SC_ARG_MAX) / 2, BATCH_BYTES_MAX);
-	struct string_list arguments = begin_arguments("-cf");
+	struct tar tar = {.program = packing->program, .arguments = begin_arguments("-cf")};
 	const uint64_t start = packing->written;
-	struct tar tar;
 	size_t n = 0;
 	int status;
 
-	string_list_add(&arguments, launcher_format("--no-recursion"));
-	for (size_t bytes = 0; bytes < bytes_max && first + n < packing->members.n; n++) {
-		string_list_add(&arguments, packing->members.items[first + n]);
+	for (size_t bytes = 0; bytes < bytes_max && first + n < packing->members.n; n++)
 		bytes += strlen(packing->members.items[first + n]) + 1 + sizeof(char *);
-	}
-	tar = start_tar(r, packing->entry, arguments.items, false);
-	free((void *)arguments.items);
+	name_members(&tar, &packing->members.items[first], n);
+	start_tar(r, &tar, packing->entry);
+	(void)close(tar.names_fd);
 	while (read_archive(tar.fd, &tar.stream) > 0)
 		append_to_draft(packing, start + tar.stream.bytes - packing->written);
 	status = wait_for_tar(&tar);
@@ -295,6 +316,7 @@ static void pack(struct ruleset *r, const char *homes, const struct packer_order
 	const int entry_fd = open(entry, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	struct packing packing = {.homes = homes,
 	                          .entry = entry,
+	                          .program = find_tar(r),
 	                          .scan = {.on_member = add_member, .arg = &packing.members}};
 	struct pack_scan after = {0};
 
@@ -383,11 +405,11 @@ static void unpack(struct ruleset *r, const char *homes, const struct packer_ord
                    struct pack_info *info)
 {
 	const char *entry = launcher_format("%s/%s", homes, order->entry);
-	const struct string_list arguments = begin_arguments("-xopf");
+	struct tar tar = {
+	    .program = find_tar(r), .arguments = begin_arguments("-xopf"), .unpacks = true};
 	struct pack_scan scan = {.is_of_draft = true};
 	char path[PATH_MAX];
 	const char *draft;
-	struct tar tar;
 	int pack_fd;
 
 	if (access(entry, F_OK) == 0)
@@ -401,7 +423,7 @@ static void unpack(struct ruleset *r, const char *homes, const struct packer_ord
 	create_entry(order->draft, info);
 	draft = realpath(order->draft, NULL);
 	check(draft != NULL ? 0 : errno, "create the home");
-	tar = start_tar(r, draft, arguments.items, true);
+	start_tar(r, &tar, draft);
 	feed_archive(&tar, pack_fd, homes);
 	if (wait_for_tar(&tar) != 0 || !tar.stream.has_ended)
 		fail(EIO, "tar has failed");

@@ -652,6 +652,21 @@ TEST(next_holder_of_a_name_replaces_no_pack_and_deleting_spares_it)
 	sh("test -z \"$(ls a/.packs)\"");
 }
 
+TEST(home_that_is_not_the_original_has_its_own_source_under_any_name)
+{
+	const struct pack_info original = pack(PACK_DONE);
+	struct pack_request aside = {.entry = ID, .disk = "disk", .kind = PACK_KIND_ASIDE};
+
+	pack_store_pack(a.store, &aside, on_done, NULL);
+	expect(PACK_DONE);
+	assert_string_not_equal(last.pack.source, original.source);
+	sh("mv " ENTRY " a/" OTHER_ID);
+	aside.entry = OTHER_ID;
+	pack_store_pack(a.store, &aside, on_done, NULL);
+	expect(PACK_UNCHANGED);
+	assert_int_equal(count_packs(&a, NULL), 2);
+}
+
 TEST(receiver_orders_packs_by_generation_before_their_time)
 {
 	const struct pack_info first = pack(PACK_DONE);

@@ -102,13 +102,18 @@ static bool is_withheld(const json_t *home)
 	return json_is_str(json_object_get(home, "status"), "withheld");
 }
 
-/* Only a home with files and a server can have a row or a pack. */
+/* Only 0.10.0 has used such a home, so no other node knows it. */
+static bool lacks_server(const json_t *home)
+{
+	return json_get_str(home, "server")[0] == '\0';
+}
+
+/* Only a home with files can have a row or a pack. */
 static bool can_be_on_record(const json_t *home)
 {
 	const bool is_row = json_get_str(home, "path")[0] == '\0';
 
-	return json_get_bool(home, "has_table") && json_get_str(home, "server")[0] != '\0' &&
-	       (is_row || json_get_int(home, "rank") != 0);
+	return json_get_bool(home, "has_table") && (is_row || json_get_int(home, "rank") != 0);
 }
 
 /* Delete an entry that is open and locked as fd. Its node may have been quicker. Returns 0 or an
@@ -184,7 +189,7 @@ static int clear_home(struct cli *c, json_t *home)
 
 	if (is_local)
 		return clear_local(c, home);
-	if (!can_be_on_record(home) || is_withheld(home) ||
+	if (!can_be_on_record(home) || is_withheld(home) || lacks_server(home) ||
 	    json_is_str(json_object_get(home, "status"), "no user"))
 		return fail(c, "delete", "only its own node can; run the command there");
 	failure = write_record(c, HOMES_DELETE, home);
@@ -201,7 +206,7 @@ static int promote_home(struct cli *c, json_t *home)
 		return fail(c, "promote", "it is the original already");
 	if (!json_get_bool(home, "has_table"))
 		return fail(c, "promote", "that is possible only once all members are upgraded");
-	if (!can_be_on_record(home) || is_withheld(home))
+	if (!can_be_on_record(home) || is_withheld(home) || lacks_server(home))
 		return fail(c, "promote", "it is not set aside; see `erlmcp-admin home list`");
 	failure = write_record(c, HOMES_PROMOTE, home);
 	if (failure != NULL)

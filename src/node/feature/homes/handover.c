@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "gateway/placement/home_row.h"
 #include "lib/base/json_text.h"
 #include "node/cli/format.h"
 #include "node/cli/text_table.h"
@@ -73,7 +72,7 @@ void handover_describe(const char *node, const json_t *progress, struct buf *b)
 	}
 }
 
-static const char *format_key(const json_t *home, char ret[HOME_KEY_SIZE])
+const char *handover_key(const json_t *home, char ret[HOME_KEY_SIZE])
 {
 	(void)snprintf(ret, HOME_KEY_SIZE, "%s/%s", json_get_str(home, "owner"),
 	               json_get_str(home, "server"));
@@ -84,7 +83,7 @@ const json_t *handover_find_copy(const json_t *newest, const json_t *home)
 {
 	char key[HOME_KEY_SIZE];
 
-	return json_object_get(newest, format_key(home, key));
+	return json_object_get(newest, handover_key(home, key));
 }
 
 void handover_add_copies(json_t *newest, const char *node, const json_t *reply)
@@ -98,7 +97,7 @@ void handover_add_copies(json_t *newest, const char *node, const json_t *reply)
 
 		if (time_ms > json_get_int(handover_find_copy(newest, copy), "time_ms"))
 			(void)json_object_set_new(
-			    newest, format_key(copy, key),
+			    newest, handover_key(copy, key),
 			    json_pack("{s:s, s:I}", "node", node, "time_ms", time_ms));
 	}
 }

@@ -2,6 +2,7 @@
 #ifndef NODE_FEATURE_HOMES_HANDOVER_H
 #define NODE_FEATURE_HOMES_HANDOVER_H
 
+#include "gateway/placement/home_row.h"
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 
@@ -19,6 +20,9 @@ enum handover_state handover_state(const json_t *progress);
 /* Append what the handover of node waits for, or why it is impossible, or that it is done. Only the
  * second of these has line breaks, and then ends with one. */
 void handover_describe(const char *node, const json_t *progress, struct buf *b);
+
+/* Write the home_row_key() of an object with an "owner" and a "server", and return ret. */
+const char *handover_key(const json_t *home, char ret[HOME_KEY_SIZE]);
 
 /* Add the reply of a node to HOMES_COPIES to `newest`, an object that keeps the newest copy of each
  * home as {"node", "time_ms"}. */

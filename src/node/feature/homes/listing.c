@@ -31,10 +31,11 @@ enum {
 
 /* What the members have told so far. All of it is owned. */
 struct listing {
-	json_t *records; /* reply to HOMES_RECORDS, or NULL */
-	json_t *rows;    /* its rows, by row_key(); one whose entry is listed has "is_listed" */
-	json_t *copies;  /* see handover_add_copies() */
-	json_t *seen;    /* has the key DISK/ID for each entry, because members can share a disk */
+	json_t *records; /* the last reply to HOMES_RECORDS, or NULL */
+	int n_pages;
+	json_t *rows;   /* all rows, by handover_key(); one whose entry is listed has "is_listed" */
+	json_t *copies; /* see handover_add_copies() */
+	json_t *seen;   /* has the key DISK/ID for each entry, because members can share a disk */
 	json_t *homes;
 };
 
@@ -100,13 +101,6 @@ void homes_ask_members(struct survey *survey, const char *op, const json_t *quer
 
 /* --- Merging --------------------------------------------------------------------------------- */
 
-static const char *row_key(const json_t *home, char ret[HOME_KEY_SIZE])
-{
-	(void)snprintf(ret, HOME_KEY_SIZE, "%s/%s", json_get_str(home, "owner"),
-	               json_get_str(home, "server"));
-	return ret;
-}
-
 /* A row has no entry's name, so its ID is made to look like one. */
 static json_t *make_row_id(const json_t *row)
 {
@@ -114,20 +108,31 @@ static json_t *make_row_id(const json_t *row)
 	                    fnv32_text(FNV32_BASIS, json_get_str(row, "server")));
 }
 
+/* Only a query that selects every row needs pages. */
+static json_t *make_page_query(const json_t *query, int page)
+{
+	return json_object_size(query) > 0 ? json_deep_copy(query)
+	                                   : json_pack("{s:i}", "page", page);
+}
+
 static struct listing open_listing(const struct cli *c, const json_t *query)
 {
-	const struct listing listing = {
-	    .records = homes_ask_local(c, HOMES_RECORDS, query, REQUEST_TIMEOUT_MS),
-	    .rows = json_object(),
-	    .copies = json_object(),
-	    .seen = json_object(),
-	    .homes = json_array()};
+	struct listing listing = {.rows = json_object(),
+	                          .copies = json_object(),
+	                          .seen = json_object(),
+	                          .homes = json_array()};
 	char key[HOME_KEY_SIZE];
 	json_t *row;
 	size_t i;
 
-	json_array_foreach (json_object_get(listing.records, "rows"), i, row)
-		(void)json_object_set(listing.rows, row_key(row, key), row);
+	do {
+		json_auto_t *page = make_page_query(query, listing.n_pages++);
+
+		json_decref(listing.records);
+		listing.records = homes_ask_local(c, HOMES_RECORDS, page, REQUEST_TIMEOUT_MS);
+		json_array_foreach (json_object_get(listing.records, "rows"), i, row)
+			(void)json_object_set(listing.rows, handover_key(row, key), row);
+	} while (json_get_bool(listing.records, "has_more"));
 	return listing;
 }
 
@@ -156,7 +161,7 @@ static void add_original(const struct listing *listing, const json_t *row, json_
 static void apply_row(const struct listing *listing, const char *disk, json_t *entry)
 {
 	char key[HOME_KEY_SIZE];
-	json_t *row = json_object_get(listing->rows, row_key(entry, key));
+	json_t *row = json_object_get(listing->rows, handover_key(entry, key));
 	const char *status = json_get_str(entry, "status");
 	const bool is_original = json_is_str(json_object_get(row, "disk"), disk) &&
 	                         json_get_int(row, "rank") == json_get_int(entry, "rank") &&
@@ -254,6 +259,7 @@ static void ask_all(struct survey *survey, const char *op, const json_t *query, 
 		reply = homes_ask_local(survey->cli, op, query, timeout_ms);
 		member->is_skipped = true;
 		member->outcome = reply == NULL ? SURVEY_FAILED : SURVEY_REPLIED;
+		buf_reset(&member->reply);
 		if (reply != NULL)
 			json_write(&member->reply, reply);
 	}
@@ -262,11 +268,15 @@ static void ask_all(struct survey *survey, const char *op, const json_t *query, 
 
 static void collect_copies(struct listing *listing, struct survey *survey, const json_t *filter)
 {
-	ask_all(survey, HOMES_COPIES, filter, REQUEST_TIMEOUT_MS);
-	SURVEY_EACH (member, survey) {
-		json_auto_t *reply = json_parse(buf_view(&member->reply));
+	for (int i = 0; i < listing->n_pages; i++) {
+		json_auto_t *page = make_page_query(filter, i);
 
-		handover_add_copies(listing->copies, member->name, reply);
+		ask_all(survey, HOMES_COPIES, page, REQUEST_TIMEOUT_MS);
+		SURVEY_EACH (member, survey) {
+			json_auto_t *reply = json_parse(buf_view(&member->reply));
+
+			handover_add_copies(listing->copies, member->name, reply);
+		}
 	}
 }
 

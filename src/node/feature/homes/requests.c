@@ -3,7 +3,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
+#include "gateway/placement/copy_rules.h"
 #include "gateway/placement/copy_service.h"
 #include "gateway/placement/home_report.h"
 #include "gateway/placement/home_table.h"
@@ -13,6 +15,8 @@
 #include "lib/base/user_name.h"
 #include "node/api/api.h"
 #include "upstream/homes.h"
+
+enum { PAGE_ROWS = 2000 };
 
 static void reply(struct frontend_request *request, json_t *result)
 {
@@ -51,35 +55,55 @@ static uint64_t find_own_disk(const struct home_table *table, const char *name)
 	return member == NULL ? 0 : member->disk;
 }
 
-static bool matches_user(const json_t *query, const char *user)
-{
-	const char *wanted = json_opt_str(query, "user");
+/* The rows that a query selects; see HOMES_RECORDS. */
+struct selection {
+	const struct home_table *table;
+	const char *user; /* or NULL */
+	const char *owner;
+	bool has_member;
+	uint64_t disk; /* of that member, or 0 */
+	size_t position;
+	size_t end;
+};
 
-	return wanted == NULL || user_names_equal(wanted, user);
-}
-
-static json_t *list_rows(const struct home_table *table, const json_t *query)
+static struct selection select_rows(const struct home_table *table, const json_t *query)
 {
 	const char *member = json_opt_str(query, "member");
-	const uint64_t disk = member == NULL ? 0 : find_own_disk(table, member);
-	json_t *rows = json_array();
-	struct home_row row;
+	const size_t first = (size_t)json_get_int(query, "page") * PAGE_ROWS;
 
-	for (size_t position = 0; home_table_next(table, &position, &row);) {
-		if (member != NULL && (disk == 0 || row.original.disk != disk))
+	return (struct selection){
+	    .table = table,
+	    .user = json_opt_str(query, "user"),
+	    .owner = json_get_str(query, "owner"),
+	    .has_member = member != NULL,
+	    .disk = member == NULL ? 0 : find_own_disk(table, member),
+	    .position = first,
+	    .end = json_object_get(query, "page") == NULL ? SIZE_MAX : first + PAGE_ROWS};
+}
+
+static bool next_row(struct selection *selection, struct home_row *ret)
+{
+	while (home_table_next(selection->table, &selection->position, ret) &&
+	       selection->position <= selection->end) {
+		if (selection->has_member &&
+		    (selection->disk == 0 || ret->original.disk != selection->disk))
 			continue;
-		if (!matches_user(query, row.user) ||
-		    !text_starts_with(row.name.owner, json_get_str(query, "owner")))
+		if (selection->user != NULL && !user_names_equal(selection->user, ret->user))
 			continue;
-		(void)json_array_append_new(
-		    rows, json_pack("{s:o, s:o, s:o, s:I, s:o, s:b, s:o, s:o}", "owner",
-		                    json_text(row.name.owner), "server", json_text(row.name.server),
-		                    "user", json_text(row.user), "rank", (json_int_t)row.rank,
-		                    "disk", encode_disk(row.original.disk), "is_packed",
-		                    row.is_packed, "node", json_text(name_at(table, row.original)),
-		                    "copy_node", json_text(name_at(table, row.copy))));
+		if (text_starts_with(ret->name.owner, selection->owner))
+			return true;
 	}
-	return rows;
+	return false;
+}
+
+static json_t *encode_row(const struct home_table *table, const struct home_row *row)
+{
+	return json_pack("{s:o, s:o, s:o, s:I, s:o, s:b, s:o, s:o}", "owner",
+	                 json_text(row->name.owner), "server", json_text(row->name.server), "user",
+	                 json_text(row->user), "rank", (json_int_t)row->rank, "disk",
+	                 encode_disk(row->original.disk), "is_packed", row->is_packed, "node",
+	                 json_text(name_at(table, row->original)), "copy_node",
+	                 json_text(name_at(table, row->copy)));
 }
 
 static json_t *read_records(struct gateway *gw, const json_t *query)
@@ -89,28 +113,37 @@ static json_t *read_records(struct gateway *gw, const json_t *query)
 	const struct home_member *members = home_table_members(table, &n);
 	const bool has_servers =
 	    gw->config.upstreams != NULL && upstream_set_has_homes(gw->config.upstreams);
+	struct selection selection = select_rows(table, query);
 	json_t *disks = json_object();
+	json_t *rows = json_array();
+	struct home_row row;
 
 	for (size_t i = 0; i < n; i++) {
 		if (!home_table_is_gone(table, members[i].disk))
 			(void)json_object_set_new(disks, members[i].name,
 			                          encode_disk(members[i].disk));
 	}
-	return json_pack("{s:b, s:b, s:o, s:o}", "has_table", home_table_is_used(table),
-	                 "has_servers", has_servers, "disks", disks, "rows",
-	                 list_rows(table, query));
+	while (next_row(&selection, &row))
+		(void)json_array_append_new(rows, encode_row(table, &row));
+	return json_pack("{s:b, s:b, s:o, s:o, s:b}", "has_table", home_table_is_used(table),
+	                 "has_servers", has_servers, "disks", disks, "rows", rows, "has_more",
+	                 selection.position > selection.end);
 }
 
 static json_t *read_copies(struct gateway *gw, const json_t *query)
 {
-	json_auto_t *all = copies_list(gw, json_get_str(query, "member"));
+	struct selection selection = select_rows(home_table_of(gw), query);
 	json_t *copies = json_array();
-	json_t *copy;
-	size_t i;
+	struct home_row row;
 
-	json_array_foreach (all, i, copy) {
-		if (matches_user(query, json_get_str(copy, "user")))
-			(void)json_array_append(copies, copy);
+	while (next_row(&selection, &row)) {
+		const json_int_t time_ms = copies_find_time(gw, &row);
+
+		if (time_ms != 0)
+			(void)json_array_append_new(
+			    copies,
+			    json_pack("{s:o, s:o, s:I}", "owner", json_text(row.name.owner),
+			              "server", json_text(row.name.server), "time_ms", time_ms));
 	}
 	return json_pack("{s:o}", "copies", copies);
 }
@@ -135,6 +168,17 @@ static json_t *read_counts(struct gateway *gw, const json_t *)
 static json_t *hand_over(struct gateway *gw, const json_t *)
 {
 	return copies_hand_over(gw);
+}
+
+static json_t *poll_census(struct gateway *gw, const json_t *query)
+{
+	return copies_poll_census(gw, json_get_str(query, "member"), auth_list_principals);
+}
+
+static json_t *prolong_handover(struct gateway *gw, const json_t *)
+{
+	copies_prolong_handover(gw);
+	return json_object();
 }
 
 static json_t *end_handover(struct gateway *gw, const json_t *)
@@ -179,8 +223,10 @@ static void retire_member(struct home_table *table, const json_t *query,
 static void delete_entry(struct home_table *table, const json_t *query,
                          struct frontend_request *request)
 {
-	const struct home_name name = parse_name(query);
+	struct home_name name = parse_name(query);
 
+	if (name.server[0] == '\0')
+		memcpy(name.server, COPY_UNKNOWN_SERVER, sizeof COPY_UNKNOWN_SERVER);
 	home_table_delete(table, &name, json_get_int(query, "rank"), on_written, request);
 }
 
@@ -215,10 +261,16 @@ static const struct operation {
 	void (*write)(struct home_table *table, const json_t *query,
 	              struct frontend_request *request);
 } operations[] = {
-    {HOMES_RECORDS, .answer = read_records},      {HOMES_COPIES, .answer = read_copies},
-    {HOMES_COUNTS, .answer = read_counts},        {HOMES_HAND_OVER, .answer = hand_over},
-    {HOMES_END_HANDOVER, .answer = end_handover}, {HOMES_RETIRE, .write = retire_member},
-    {HOMES_DELETE, .write = delete_entry},        {HOMES_PROMOTE, .write = promote_entry},
+    {HOMES_RECORDS, .answer = read_records},
+    {HOMES_COPIES, .answer = read_copies},
+    {HOMES_COUNTS, .answer = read_counts},
+    {HOMES_HAND_OVER, .answer = hand_over},
+    {HOMES_CENSUS, .answer = poll_census},
+    {HOMES_PROLONG_HANDOVER, .answer = prolong_handover},
+    {HOMES_END_HANDOVER, .answer = end_handover},
+    {HOMES_RETIRE, .write = retire_member},
+    {HOMES_DELETE, .write = delete_entry},
+    {HOMES_PROMOTE, .write = promote_entry},
 };
 
 static const struct operation *find_operation(const char *name)

@@ -9,22 +9,28 @@
 struct frontend_request;
 
 /* Returns the table as this node knows it. "user" selects the rows of a user, "owner" those whose
- * owner begins with it, and "member" those whose original only that node has.
+ * owner begins with it, and "member" those whose original only that node has. "page" limits
+ * them to a part of the table, counted from 0, because all of a large one would delay calls.
  *
  *   has_table    the cluster's state version has a table
  *   has_servers  a server has a sandbox, and so homes
+ *   has_more     there is another page
  *   disks        the disk of each node that is on record and not gone, by its name
  *   rows         of {"owner", "server", "user", "rank", "disk", "is_packed", "node", "copy_node"};
  *                the nodes are "" for nowhere */
 #define HOMES_RECORDS "records"
-/* Returns {"copies": copies_list()}, for the originals on "member" or on all, and of "user" or all.
- */
+/* Returns this node's "copies" of the rows that are selected likewise, as {"owner", "server",
+ * "time_ms"}. */
 #define HOMES_COPIES "copies"
 /* Returns the fields of struct copy_counts, and in "larger" the users who have a larger home set
  * aside here. */
 #define HOMES_COUNTS "counts"
 /* Returns copies_hand_over(). */
 #define HOMES_HAND_OVER "hand_over"
+/* Returns copies_poll_census() for "member". */
+#define HOMES_CENSUS "census"
+/* Calls copies_prolong_handover(). */
+#define HOMES_PROLONG_HANDOVER "prolong_handover"
 /* Calls copies_cancel_handover(). */
 #define HOMES_END_HANDOVER "end_handover"
 

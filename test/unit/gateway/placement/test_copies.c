@@ -7,6 +7,7 @@
 #include "gateway/frontend/members.h"
 #include "gateway/placement/copy_service.h"
 #include "gateway/placement/copy_transfer.h"
+#include "gateway/placement/home_census.h"
 #include "gateway/placement/home_report.h"
 #include "gateway/placement/home_rules.h"
 #include "gateway/placement/home_table.h"
@@ -33,6 +34,7 @@ struct node {
 	bool corrupts; /* the packs that it makes */
 	bool is_too_large;
 	bool has_entry;
+	bool has_withheld_entry;
 	bool has_changed;
 	bool has_admitted_call; /* which has yet to reach the instance */
 	enum home_activity activity;
@@ -40,7 +42,8 @@ struct node {
 	size_t n_packs;
 	char draft[PACK_NAME_SIZE];
 	uint64_t draft_bytes;
-	unsigned checks; /* calls of pack_store_pack() */
+	unsigned checks;                /* calls of pack_store_pack() */
+	char unpacked[PACK_ENTRY_SIZE]; /* the latest entry that was made from a pack */
 };
 
 /* Something that happens on the next iteration of the loop. */
@@ -282,6 +285,12 @@ void home_table_hand_over(struct home_table *table, const struct home_row *row, 
 	home_table_write(table, &world.late_row, done, arg);
 }
 
+void home_table_retire(struct home_table *table, const char *, bool is_retired, home_write_cb,
+                       void *)
+{
+	node_of(table)->member->is_retired = is_retired;
+}
+
 struct home_report *home_report_of(const struct gateway *gw)
 {
 	return (struct home_report *)node_of(gw);
@@ -310,6 +319,32 @@ int64_t home_report_find_rank(const struct home_report *report, const struct hom
 const struct home_entry *home_report_next(const struct home_report *report, size_t *position)
 {
 	return (*position)++ == 0 && node_of(report)->has_entry ? &world.entry : NULL;
+}
+
+/* test_home_commands.py has a real member of the earlier release. */
+struct home_census *home_census_new(struct gateway *, const char *, json_t *)
+{
+	abort();
+}
+
+void home_census_free(struct home_census *census)
+{
+	assert_null(census);
+}
+
+bool home_census_is_open(const struct home_census *, const char *)
+{
+	abort();
+}
+
+json_t *home_census_poll(struct home_census *)
+{
+	abort();
+}
+
+void home_census_on_message(struct home_census *, struct bytes_view)
+{
+	abort();
 }
 
 /* --- Instances ------------------------------------------------------------------------------- */
@@ -381,7 +416,12 @@ static struct event *complete(struct node *node, enum pack_outcome outcome, pack
 
 void pack_store_load(struct pack_store *store, pack_done_fn *done, void *arg)
 {
-	(void)complete(node_of(store), PACK_DONE, done, arg);
+	static const struct pack_home withheld = {HOME_WITHHELD_PREFIX "0123456789ab", "notes",
+	                                          "alice", OWNER};
+	struct event *event = complete(node_of(store), PACK_DONE, done, arg);
+
+	event->result.homes = &withheld;
+	event->result.n_homes = node_of(store)->has_withheld_entry;
 }
 
 const struct pack_info *pack_store_next(const struct pack_store *store, const char *,
@@ -421,8 +461,8 @@ static const struct pack_info *newest_at(const struct node *node)
 
 static struct pack_info make_pack(const struct node *node, uint64_t generation)
 {
-	struct pack_info pack = {.server = "notes",
-	                         .owner = OWNER,
+	struct pack_info pack = {.owner = OWNER,
+	                         .rank = world.entry.rank,
 	                         .has_removal = true,
 	                         .bytes = world.pack_bytes,
 	                         .generation = generation,
@@ -430,7 +470,9 @@ static struct pack_info make_pack(const struct node *node, uint64_t generation)
 	                         .is_stopped = node->activity == HOME_STOPPED,
 	                         .fingerprint = node->corrupts};
 
-	(void)snprintf(pack.source, sizeof pack.source, "%u", (unsigned)node->member->disk);
+	(void)snprintf(pack.source, sizeof pack.source, "%024u", (unsigned)node->member->disk);
+	(void)snprintf(pack.disk, sizeof pack.disk, "%x", (unsigned)node->member->disk);
+	memcpy(pack.server, world.entry.name.server, sizeof pack.server);
 	(void)snprintf(pack.name, sizeof pack.name, "%zu", world.n_made);
 	if (world.n_made >= ARRAY_LEN(world.made))
 		abort();
@@ -452,12 +494,20 @@ void pack_store_pack(struct pack_store *store, const struct pack_request *reques
 	}
 	if (node->has_changed || newest == NULL || newest->generation != request->generation) {
 		event->pack = make_pack(node, request->generation);
+		event->pack.kind = world.made[world.n_made - 1].kind = request->kind;
 		add_pack(node, &event->pack);
 		event->result.outcome = PACK_DONE;
 	}
 	node->has_changed = false;
 	event->pack = *newest_at(node);
 	event->result.pack = &event->pack;
+}
+
+void pack_store_unpack(struct pack_store *store, const char *, const char *entry,
+                       pack_done_fn *done, void *arg)
+{
+	(void)snprintf(node_of(store)->unpacked, PACK_ENTRY_SIZE, "%s", entry);
+	(void)complete(node_of(store), PACK_DONE, done, arg);
 }
 
 void pack_store_read(struct pack_store *store, const char *name, uint64_t offset, size_t len,
@@ -501,7 +551,8 @@ void pack_store_delete(struct pack_store *store, const char *name_or_source, pac
 	struct node *node = node_of(store);
 
 	for (size_t i = node->n_packs; i-- > 0;) {
-		if (strcmp(node->packs[i].name, name_or_source) == 0)
+		if (strcmp(node->packs[i].name, name_or_source) == 0 ||
+		    strcmp(node->packs[i].source, name_or_source) == 0)
 			node->packs[i] = node->packs[--node->n_packs];
 	}
 	(void)complete(node, PACK_DONE, done, arg);
@@ -668,8 +719,6 @@ TEST_FIXTURE(set_up, tear_down);
 
 TEST(an_idle_home_is_copied_within_seconds_in_small_chunks)
 {
-	json_auto_t *copies = NULL;
-
 	run(2);
 	assert_int_equal(copies_count(&first->gateway).uncopied, 1);
 	run(5);
@@ -678,8 +727,7 @@ TEST(an_idle_home_is_copied_within_seconds_in_small_chunks)
 	assert_int_equal(copies_count(&first->gateway).homes, 1);
 	assert_int_equal(copies_count(&first->gateway).uncopied, 0);
 	assert_in_range(world.largest_message, COPY_CHUNK_BYTES, 64 << 10);
-	copies = copies_list(&holder()->gateway, "node0");
-	assert_int_equal(json_integer_value(json_object_get(json_array_get(copies, 0), "time_ms")),
+	assert_int_equal(copies_find_time(&holder()->gateway, &world.row),
 	                 newest_at(first)->time_ms);
 }
 
@@ -845,8 +893,9 @@ TEST(a_former_original_cannot_replace_the_copy)
 	world.row.generation++;
 	world.row.rank++;
 	run(MINUTE);
-	assert_int_equal(world.nodes[1].n_packs + world.nodes[2].n_packs, 0);
-	assert_int_equal(first->n_packs, 1);
+	assert_null(copy_next_pack((struct pack_store *)&world.nodes[1], &world.row.name, NULL));
+	assert_null(copy_next_pack((struct pack_store *)&world.nodes[2], &world.row.name, NULL));
+	assert_int_equal(newest_at(first)->kind, PACK_KIND_ASIDE);
 }
 
 TEST(the_only_pack_of_lost_files_outlives_their_successor)
@@ -881,16 +930,6 @@ TEST(only_a_recorded_deletion_deletes_packs_also_on_a_member_that_was_away)
 	restart(away);
 	run(3);
 	assert_int_equal(away->n_packs, 0);
-}
-
-TEST(a_home_without_a_row_is_packed_and_counts_as_uncopied)
-{
-	world.row.revision = 0;
-	run(15);
-	assert_int_equal(first->n_packs, 1);
-	assert_int_equal(copies_count(&first->gateway).uncopied, 1);
-	expect_obstacle(first, "the table of homes has no room for it");
-	assert_int_equal(access_at(first), COPY_ACCESS_OPEN);
 }
 
 TEST(malformed_messages_are_ignored)
@@ -1006,7 +1045,7 @@ TEST(an_instance_without_files_delays_no_removal_if_it_cannot_move)
 	world.row.revision = 0;
 	world.members[1].is_retired = world.members[2].is_retired = true;
 	run(1);
-	expect_state(first, 0, "done");
+	expect_state(first, 1, "done");
 }
 
 TEST(an_abandoned_handover_ends)
@@ -1033,4 +1072,144 @@ TEST(a_home_stays_closed_while_its_move_may_still_take_effect)
 	run(MINUTE);
 	assert_int_equal(access_at(first), COPY_ACCESS_OPEN);
 	assert_int_equal(commit(world.late_row), ST_REFUSED);
+}
+
+TEST(a_leaver_prolongs_only_a_handover_that_has_begun)
+{
+	run(10);
+	copies_prolong_handover(&first->gateway);
+	run(1);
+	assert_false(copies_is_leaving(&first->gateway));
+	expect_state(first, 10, "done");
+	for (int second = 0; second < 2 * MINUTE; second++) {
+		copies_prolong_handover(&first->gateway);
+		run(1);
+	}
+	assert_int_equal(access_at(first), COPY_ACCESS_ELSEWHERE);
+}
+
+TEST(a_member_whose_removal_never_began_is_not_retired)
+{
+	run(10);
+	expect_state(first, 10, "done");
+	first->member->is_retired = true;
+	run(MINUTE);
+	assert_false(first->member->is_retired);
+}
+
+/* --- Strays ---------------------------------------------------------------------------------- */
+
+/* The original is a pack on a disk that is away, and the first node's home stands in for it. */
+static void make_stand_in(void)
+{
+	world.row.original = (struct home_place){9, 9};
+	world.row.rank = 3;
+	world.row.stand_in = first->member->id;
+}
+
+/* Return the other node that has the first one's newest pack. */
+static struct node *stray_holder(void)
+{
+	struct node *node = world.nodes[1].n_packs > 0 ? &world.nodes[1] : &world.nodes[2];
+
+	assert_non_null(newest_at(node));
+	assert_string_equal(newest_at(node)->name, world.made[world.n_made - 1].name);
+	return node;
+}
+
+static void lose_first_disk(void)
+{
+	first->has_entry = false;
+	first->n_packs = 0;
+	first->member->disk = 8;
+	restart(first);
+}
+
+TEST(a_home_without_a_row_has_a_copy_but_cannot_move)
+{
+	world.row.revision = 0;
+	run(5);
+	assert_int_equal(copies_count(&first->gateway).uncopied, 1);
+	run(10);
+	assert_true(
+	    copy_is_in_reserve(home_table_of(&stray_holder()->gateway), newest_at(stray_holder())));
+	assert_int_equal(copies_count(&first->gateway).uncopied, 0);
+	expect_obstacle(first, "the table of homes has no room for it");
+	assert_int_equal(access_at(first), COPY_ACCESS_OPEN);
+}
+
+TEST(the_copy_of_a_stand_in_is_unpacked_only_once_its_disk_is_gone)
+{
+	struct node *heir;
+
+	make_stand_in();
+	run(15);
+	heir = stray_holder();
+	assert_int_equal(newest_at(heir)->kind, PACK_KIND_ASIDE);
+	first->is_away = true;
+	run(5 * MINUTE);
+	assert_string_equal(heir->unpacked, "");
+	lose_first_disk();
+	run(5);
+	assert_string_equal(heir->unpacked, HOME_SET_ASIDE_PREFIX "000000000001");
+	assert_int_equal(heir->n_packs, 0);
+}
+
+TEST(a_stand_in_is_stopped_and_its_last_change_handed_over)
+{
+	make_stand_in();
+	run(15);
+	first->activity = HOME_BUSY;
+	expect_state(first, 20, "waiting");
+	assert_int_equal(access_at(first), COPY_ACCESS_ELSEWHERE);
+	write_note();
+	first->activity = HOME_IDLE;
+	expect_state(first, 10, "done");
+	assert_false(first->has_changed);
+	assert_true(newest_at(stray_holder())->is_stopped);
+}
+
+TEST(a_stray_that_nobody_has_room_for_is_an_obstacle)
+{
+	make_stand_in();
+	world.nodes[1].is_full = world.nodes[2].is_full = true;
+	expect_obstacle(first, "no other member has room for it");
+}
+
+TEST(a_home_of_an_unknown_server_outlasts_two_removals)
+{
+	struct node *heir;
+
+	world.row.revision = 0;
+	world.entry.name.server[0] = '\0';
+	first->activity = HOME_STOPPED;
+	expect_state(first, 10, "done");
+	heir = stray_holder();
+	first->is_away = true;
+	first->member->is_retired = true;
+	first->member->disk = 8;
+	expect_state(heir, 10, "done");
+	assert_int_equal(world.nodes[1].n_packs, 1);
+	assert_int_equal(world.nodes[2].n_packs, 1);
+	assert_string_equal(heir->unpacked, "");
+}
+
+TEST(a_withheld_home_is_not_left_behind)
+{
+	run(10);
+	first->has_withheld_entry = true;
+	expect_obstacle(first, "it is withheld; save its files");
+}
+
+TEST(a_deletion_covers_the_copy_of_a_stray)
+{
+	struct node *heir;
+
+	make_stand_in();
+	run(15);
+	heir = stray_holder();
+	world.deleted_generation = 1;
+	world.changes++;
+	run(3);
+	assert_int_equal(first->n_packs + heir->n_packs, 0);
 }
