@@ -5,7 +5,7 @@
 #     init-deployment.sh PROGRAM_DIRECTORY DIRECTORY --restore BACKUP
 #
 #   HOST/         a node's settings, certificates, secrets key, servers and rules
-#   haproxy/      the load balancer's configuration and certificate
+#   haproxy/      the load balancer's configuration, script and certificate
 #   ca/           the CA, and the certificates that it has issued
 #   erlmcp-hosts  the names of the nodes; it also makes the sandbox hide the whole directory
 #   steps.txt     what each run has told the operator to do
@@ -436,9 +436,10 @@ update_members() {
 
 # --- The load balancer ----------------------------------------------------------------------------
 
+# Print the path of a file of deploy/balancers, in an installation or in the source tree.
+supplied() { if [ -e "$scripts/lib/$1" ]; then echo "$scripts/lib/$1"; else echo "$scripts/../deploy/balancers/$1"; fi; }
+
 write_balancer() {
-	template=$scripts/lib/haproxy-hosts.cfg.in
-	[ -e "$template" ] || template=$scripts/../deploy/balancers/haproxy-hosts.cfg.in
 	if uses_systemd; then
 		placement='s|@ACCOUNT@|user haproxy\n\tgroup haproxy|; s|@ADDRESS@||; s|@PORT@|443|'
 	else
@@ -450,9 +451,51 @@ write_balancer() {
 	cp ca/ca.pem .new/
 	sed -e '1i# See doc/guides/load-balancers.md. Relative paths start at this directory.' -e '/^##/d' \
 		-e "$placement" -e 's|@CERTIFICATE@|mcp.pem|; s|@CA_FILE@|ca.pem|' \
-		-e 's|@SERVERS@|# erlmcp init adds servers above this line.|' "$template" >.new/haproxy.cfg
+		-e 's|@SERVERS@|# erlmcp init adds servers above this line.|' "$(supplied haproxy-hosts.cfg.in)" >.new/haproxy.cfg
 	mv -T .new haproxy
 	echo "Wrote $dir/haproxy"
+}
+
+# Insert the template's blocks of ##+ lines, each before the line that follows it there. They get
+# the file's own port and servers. If one of those lines is missing, change nothing.
+insert_cut_off_blocks() {
+	# shellcheck disable=SC2016
+	edit haproxy/haproxy.cfg '
+		{ words = $0; sub(/[ \t]#.*/, "", words); gsub(/[ \t]+/, " ", words); gsub(/^ | $/, "", words) }
+		FNR == 1 { pass++ }
+		pass == 1 && sub(/^##[+]/, "") { block = block $0 "\n"; next }
+		pass == 1 && block != "" { before[words] = block; block = ""; missing++ }
+		pass == 2 {
+			if ($1 ~ /^(frontend|backend|listen)$/) section = $2
+			if (section == "mcp" && $1 == "bind" && port == "") { port = $2; sub(/.*:/, "", port) }
+			if (section == "anybody" && ($1 == "server" || /# erlmcp init adds/)) servers = servers $0 "\n"
+			if (words in before && !found[words]++) missing--
+		}
+		pass == 3 && !missing && port ~ /^[0-9]+$/ && words in before {
+			block = before[words]
+			delete before[words]
+			sub(/@PORT@/, port, block)
+			if (split(block, parts, "\t@PROXIES@\n") == 2) block = parts[1] servers parts[2]
+			printf "%s", block
+		}
+		pass == 3' "$(supplied haproxy-hosts.cfg.in)" haproxy/haproxy.cfg
+}
+
+# The script comes first, so that an interrupted run leaves no configuration that lacks it.
+update_cut_off_script() {
+	if ! cmp -s "$(supplied cut-off.lua)" haproxy/cut-off.lua; then
+		mark_changed haproxy/cut-off.lua
+		cat "$(supplied cut-off.lua)" >haproxy/cut-off.lua
+	fi
+	! grep -qF cut-off.lua haproxy/haproxy.cfg || return 0
+	insert_cut_off_blocks
+	if ! grep -qF cut-off.lua haproxy/haproxy.cfg; then
+		warn "cannot add cut-off.lua to the edited haproxy/haproxy.cfg, so clients will stay with a host" \
+			"that is cut off; copy the lines marked ##+ in $(supplied haproxy-hosts.cfg.in)"
+	elif [ -n "$old_nodes" ]; then
+		echo "Updated $dir/haproxy, so that a host that is cut off sends its clients away." \
+			"Open the public port between the hosts."
+	fi
 }
 
 add_balancer_server() {
@@ -543,6 +586,7 @@ for node in $new_nodes; do
 	[ -e "${node#*@}/erlmcp.env" ] || write_node "$node"
 done
 [ -n "$old_nodes" ] || [ -e haproxy ] || write_balancer
+if uses_systemd && [ -e haproxy/haproxy.cfg ]; then update_cut_off_script; fi
 for host in $(hosts_of "$nodes"); do
 	if [ ! -e "$host/erlmcp.env" ]; then
 		warn "$dir/$host is missing, so its seeds and certificates are not updated; copy it back from that host"

@@ -68,7 +68,8 @@ install_file() {
 install_balancer() {
 	mkdir .check
 	cp -R /etc/haproxy/. haproxy/. .check
-	errors=$(haproxy -c -f .check/haproxy.cfg 2>&1) || fail "nothing was installed, because HAProxy rejects the files: $errors"
+	report=$(haproxy -c -f .check/haproxy.cfg 2>&1) || fail "nothing was installed, because HAProxy rejects the files: $report"
+	echo "$report" | grep -F '[WARNING]' >&2 || :
 	for file in $(find haproxy -type f | sort); do install_file "$file" root 600; done
 	systemctl reload-or-restart haproxy
 	echo "Reloaded HAProxy"

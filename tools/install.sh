@@ -29,7 +29,8 @@ install -m 755 scripts/check-partition.sh scripts/make-certificates.sh scripts/s
 	scripts/init-deployment.sh scripts/install-files.sh scripts/test-network-partition.sh "$root/scripts/"
 install -m 755 scripts/runbooks/*.sh "$root/scripts/runbooks/"
 install -m 755 scripts/lib/*.sh "$root/scripts/lib/"
-install -m 644 deploy/balancers/haproxy-hosts.cfg.in deploy/systemd/erlmcp-mcp-servers.conf "$root/scripts/lib/"
+install -m 644 deploy/balancers/haproxy-hosts.cfg.in deploy/balancers/cut-off.lua \
+	deploy/systemd/erlmcp-mcp-servers.conf "$root/scripts/lib/"
 
 # Never overwrite or drop settings.
 for file in vm.args sys.config; do

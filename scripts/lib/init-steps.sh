@@ -288,6 +288,8 @@ print_steps() {
 	fi
 	if [ -n "$new_nodes" ] && uses_systemd && ! lists_host "$nodes" "$public_name" && ! is_address "$public_name"; then
 		echo "In DNS, point $public_name at: $(hosts_of "$nodes" | xargs)"
+		[ "$(count "$nodes")" -lt 2 ] ||
+			echo "DNS cannot move clients off a host that has gone silent; a floating address can (doc/guides/load-balancers.md)."
 	fi
 	[ -n "$old_nodes" ] || print_connection
 	[ -z "$new_nodes" ] || print_notes_for_new_hosts

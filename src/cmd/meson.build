@@ -21,7 +21,7 @@ erlmcp_exe = executable('erlmcp', erlmcp_src, hold_point_src, c_args: hold_point
 
 # A library, so that unit tests and fuzzers can link the subcommands.
 admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/mtu.c',
-  'admin/doctor/net.c', 'admin/drain.c',
+  'admin/doctor/net.c', 'admin/doctor/proxy.c', 'admin/drain.c',
   'admin/explain.c', 'admin/may_stop.c', 'admin/members.c', 'admin/metrics.c',
   'admin/backup.c', 'admin/offline.c', 'admin/recover.c', 'admin/resolve.c', 'admin/restore.c',
   'admin/sync.c',

@@ -88,7 +88,7 @@ def render_chart():
     return re.sub(r"\{\{ (.*?) \}\}", lambda match: values[match[1]], text)
 
 
-def playbook_configuration(addresses, node_port, public_port):
+def playbook_configuration(addresses, node_port, public_port, proxy_nodes=()):
     """Return the configuration that the playbook installs. Its filter needs only an exception class from Ansible."""
     with mock.patch.dict(
         sys.modules, {"ansible.errors": types.SimpleNamespace(AnsibleFilterError=ValueError)}
@@ -101,6 +101,7 @@ def playbook_configuration(addresses, node_port, public_port):
         dict(zip(addresses, addresses)),
         node_port,
         public_port,
+        proxy_nodes,
     )
 
 

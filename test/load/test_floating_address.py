@@ -8,7 +8,8 @@ import time
 
 import pytest
 
-from floating_hosts import REQUEST_ERRORS, FloatingHosts
+from floating_hosts import FloatingHosts
+from init_hosts import REQUEST_ERRORS
 from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import premise
 
@@ -66,7 +67,7 @@ def expect_address_stayed(lab, holder, transitions):
 
 
 def test_holder_is_cut_off(lab):
-    """clients leave a host that has lost its peers, which does not take the address back"""
+    """clients leave a host that has lost its peers, which neither refuses them nor takes the address back"""
     holder = lab.wait_settled()
     lab.make_leader(holder)
     transitions = Transitions(lab)
@@ -74,6 +75,7 @@ def test_holder_is_cut_off(lab):
     wait_check_fails(holder)
     lab.wait_served()
     assert not holder.has_address()
+    premise(not holder.refuses_clients(), "the port closed although keepalived checks it")
 
     lab.heal()
     lab.wait_settled()

@@ -9,6 +9,7 @@ import subprocess
 
 import pytest
 
+from balancers import playbook_configuration
 from certificates import Authority
 from host import previous_tree
 from lab import build_directory
@@ -53,7 +54,7 @@ def test_adding_hosts(tmp_path):
         kept = after[path].replace(",erlmcp@192.0.2.3", "").replace(",192.0.2.3", "")
         assert [line for line in kept.splitlines() if "192.0.2.3" not in line] == text.splitlines()
     assert "SEED_NODES=erlmcp@192.0.2.1,erlmcp@192.0.2.2,erlmcp@192.0.2.3\n" in after[settings]
-    assert after[balancer].count("server 192.0.2.3 192.0.2.3:8080") == 3
+    assert after[balancer].count("server 192.0.2.3 192.0.2.3:8080") == 4
     own = set(after[team / "192.0.2.3/erlmcp.env"].splitlines()) - set(after[settings].splitlines())
     assert own == {"ERLMCP_NODE_NAME=erlmcp@192.0.2.3", "ERLMCP_JOIN=voter"}
     for name in "secrets.key", "rules.json":
@@ -303,12 +304,57 @@ def init_with_release(tmp_path, version=""):
 
 
 def test_directory_of_previous_release(tmp_path):
-    """its files stay as they are, and it can grow"""
+    """it gains only the script for a cut-off host, keeps its edits, and can grow"""
     init_with_release(tmp_path)
-    before = contents(tmp_path / "team")
+    team = tmp_path / "team"
+    balancer = team / "haproxy/haproxy.cfg"
+    balancer.write_text(balancer.read_text().replace(":443", ":4443"))
+    before = contents(team)
+    (command,) = commands(init(tmp_path, "team"))
+    assert " haproxy/cut-off.lua haproxy/haproxy.cfg | ssh 192.0.2.1 " in command
+    after = contents(team)
+    changed = {path.name for path in after if after[path] != before.get(path)}
+    assert changed == {"cut-off.lua", "haproxy.cfg", "steps.txt"}
+    remaining = iter(after[balancer].splitlines())
+    assert all(line in remaining for line in before[balancer].splitlines())
+    assert "check port 4443 " in after[balancer]
     assert not commands(init(tmp_path, "team"))
-    assert before == contents(tmp_path / "team")
     assert "systemctl" in init(tmp_path, "team", "192.0.2.2", "192.0.2.3").stdout
+    assert balancer.read_text().count("server 192.0.2.3 ") == 4
+
+
+def test_script_for_a_cut_off_host(tmp_path):
+    """it is kept up to date, and left out of a trial and of a file that has no place for it"""
+    printed = deploy(tmp_path, "--name", "mcp.example.com", "192.0.2.1", "192.0.2.2").stdout
+    assert re.search("^DNS cannot .* silent.* floating address", printed, re.MULTILINE)
+    script, balancer = (tmp_path / "team/haproxy" / name for name in ("cut-off.lua", "haproxy.cfg"))
+    supplied = script.read_text()
+    script.write_text("-- from an earlier release\n")
+    assert " - haproxy/cut-off.lua | " in commands(init(tmp_path, "team"))[0]
+    assert script.read_text() == supplied
+
+    edited = balancer.read_text().replace("cut-off.lua", "").replace("anybody", "any")
+    balancer.write_text(edited)
+    assert "cannot add cut-off.lua" in init(tmp_path, "team").stderr
+    assert balancer.read_text() == edited
+
+    init(tmp_path, "trial", "--config", "mcp.json", "127.0.0.1", "127.0.0.2", "127.0.0.3")
+    assert "lua" not in (tmp_path / "trial/haproxy/haproxy.cfg").read_text()
+
+
+def test_playbook_treats_a_cut_off_host_alike(tmp_path):
+    """the playbook writes init's HAProxy configuration, but without the script for separate proxies"""
+    addresses = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
+    nodes = [f"erlmcp@{address}" for address in addresses]
+
+    def directives(text):
+        text = text.replace("/etc/haproxy/", "").replace("erlmcp-ca", "ca")
+        return re.findall(r"(?m)^\s*([^#\s].*)", text)
+
+    written = (three_nodes(tmp_path) / "haproxy/haproxy.cfg").read_text()
+    assert directives(playbook_configuration(addresses, 8080, 443, nodes)) == directives(written)
+    assert "lua" not in playbook_configuration(addresses, 8080, 443)
+    assert "lua" not in playbook_configuration(addresses, 8080, 443, nodes[:1])
 
 
 @pytest.mark.old_formats

@@ -11,9 +11,11 @@
 #include "replication/cluster/cluster.h"
 #include "replication/cluster/remedies.h"
 
-#define REMEDY_MINORITY                                                                  \
-	"Start the unreachable members or restore connectivity to them. If they form a " \
-	"connected majority, they continue to serve (RB-008, RB-010)."
+#define REMEDY_MINORITY                                                                   \
+	"Start the unreachable members or restore connectivity to them. If they form a "  \
+	"connected majority, they continue to serve (RB-008, RB-010). If this host is "   \
+	"cut off, the HAProxy of `erlmcp init` or the playbook sends its clients to the " \
+	"others; stop any other proxy here. The status page stays on the node's HTTP port."
 
 /* Causes of a node's cluster state: X(enum suffix, identifier, rule, runbook section, remedy). */
 #define CAUSE_MAP(X)                                                                               \

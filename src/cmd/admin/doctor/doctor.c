@@ -78,6 +78,7 @@ static const struct check {
      ONCE},
     {"timing", doctor_check_timing, {"timed out checking the timing", "try again"}, ONCE},
     {"peers", doctor_check_peer, {"not responding", DOCTOR_PEER_REMEDY}, EACH_MEMBER},
+    {"proxy", doctor_check_proxy, {"timed out checking HAProxy", "try again"}, ONCE},
 };
 
 enum { N_CHECKS = ARRAY_LEN(checks) };

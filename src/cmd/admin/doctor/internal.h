@@ -107,6 +107,10 @@ void doctor_check_timing(struct doctor *d);
  * d->reachable_voters to 1 if it is a voter and responds. Adds the results to d->findings. */
 void doctor_check_peer(struct doctor *d);
 
+/* If the local HAProxy closes its port while it is cut off, warn about each host whose node it
+ * reaches, but not its HAProxy. Reports nothing without such an HAProxy. */
+void doctor_check_proxy(struct doctor *d);
+
 /* Check that enough voters responded to form a quorum. Must run after all peer checks have
  * finished. Adds the results to d->findings. */
 void doctor_check_quorum(struct doctor *d);

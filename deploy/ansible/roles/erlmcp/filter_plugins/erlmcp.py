@@ -24,22 +24,28 @@ def environment(settings):
     return text
 
 
-def haproxy(template, addresses, node_port, public_port):
+def haproxy(template, addresses, node_port, public_port, proxy_nodes=()):
     """Fill in deploy/balancers/haproxy-hosts.cfg.in.
 
     addresses maps the nodes' host names to IP addresses, because HAProxy ignores tcp-ut for names.
+    If this HAProxy is on a node's host, proxy_nodes names all nodes that have one beside them.
     """
+    servers = {
+        host: f"server {host} {address}:{node_port} tcp-ut 5s verifyhost {host}"
+        for host, address in sorted(addresses.items())
+    }
+    proxies = sorted(servers[name.split("@")[-1]] for name in proxy_nodes)
     values = {
         "ACCOUNT": "user haproxy\n\tgroup haproxy",
         "ADDRESS": "",
         "PORT": str(public_port),
         "CERTIFICATE": "/etc/haproxy/mcp.pem",
         "CA_FILE": "/etc/haproxy/erlmcp-ca.pem",
-        "SERVERS": "\n\t".join(
-            f"server {host} {address}:{node_port} tcp-ut 5s verifyhost {host}"
-            for host, address in sorted(addresses.items())
-        ),
+        "SERVERS": "\n\t".join(servers.values()),
+        "PROXIES": "\n\t".join(proxies),
     }
+    if len(proxies) > 1:
+        template = re.sub(r"(?m)^##\+", "", template)
     text = re.sub(r"(?m)^##.*\n", "", template.rstrip("\n"))
     return HEADER + re.sub(r"@([A-Z_]+)@", lambda match: values[match[1]], text) + "\n"
 

@@ -8,6 +8,7 @@ so it is enough that HAProxy presents that certificate. With `nodes_serve`, a no
 import contextlib
 import hashlib
 import http.client
+import re
 import ssl
 import time
 
@@ -38,6 +39,11 @@ def find_problem(module, old_process):
     expected = host.split_certificates(host.read_text(host.PUBLIC_CERTIFICATE))[0]
     try:
         certificate, process, status = request(module.params["port"])
+    except ConnectionRefusedError:
+        return (
+            f"port {module.params['port']} is closed. Either HAProxy cannot listen on it, or this "
+            "host reaches no ready node and no majority of the hosts"
+        )
     except REQUEST_ERRORS as error:
         return f"a request to port {module.params['port']} failed: {error}"
     # A reload reports success even if the new process cannot listen.
@@ -68,6 +74,8 @@ def activate(module):
         code, output, errors = module.run_command(command, path_prefix="/usr/sbin")
         if code != 0:
             return f"`{command}` failed:\n{output}{errors}"
+        for warning in re.findall(r"\[WARNING\].*", errors):
+            module.warn(f"HAProxy: {warning}")
     return wait_until_serving(module, old_process)
 
 

@@ -77,16 +77,19 @@ erlmcp_key_files:
   - {dest: /etc/erlmcp/tls/node.pem, src: "{{ erlmcp_plan.secrets }}/{{ erlmcp_host }}.pem"}
   - {dest: /etc/erlmcp/tls/node.key, src: "{{ erlmcp_plan.secrets }}/{{ erlmcp_host }}.key"}
 
+erlmcp_proxy_nodes: "{{ groups.erlmcp | intersect(groups.erlmcp_balancers) | map('extract', erlmcp_nodes) | list }}"
 erlmcp_balancer_files: >-
   {{ (erlmcp_haproxy_files + ([erlmcp_certbot_hook] if erlmcp_certbot | bool else [])) | map('combine', {'group': 'root'}) | list }}
 erlmcp_haproxy_files:
   - {dest: /etc/haproxy/erlmcp-ca.pem, content: "{{ erlmcp_trusted_cas }}"}
   - "{{ erlmcp_plan.public_certificate | combine({'dest': '/etc/haproxy/mcp.pem'}) }}"
   - "{{ erlmcp_plan.public_key | combine({'dest': '/etc/haproxy/mcp.pem.key', 'mode': '0600'}) }}"
+  - {dest: /etc/haproxy/cut-off.lua, src: "{{ role_path }}/../../../balancers/cut-off.lua"}
   - dest: /etc/haproxy/haproxy.cfg
     content: >-
       {{ lookup('file', role_path ~ '/../../../balancers/haproxy-hosts.cfg.in')
-         | erlmcp_haproxy(erlmcp_found.addresses, erlmcp_settings.ERLMCP_HTTP_PORT | default(8080), erlmcp_public_port) }}
+         | erlmcp_haproxy(erlmcp_found.addresses, erlmcp_settings.ERLMCP_HTTP_PORT | default(8080), erlmcp_public_port,
+                          erlmcp_proxy_nodes if 'erlmcp' in group_names else []) }}
   # Tells the hook which certificate to install, and turns it off along with erlmcp_certbot.
   - {dest: /var/lib/erlmcp-ansible/certbot, content: "{{ erlmcp_certbot_dir if erlmcp_certbot | bool else 'off' }}"}
 erlmcp_certbot_hook: {dest: /etc/letsencrypt/renewal-hooks/deploy/erlmcp, src: "{{ role_path }}/files/certbot-hook.sh", mode: "0755"}
