@@ -227,6 +227,10 @@ print_chores() {
 	echo "- add or change servers, in the output of \`erlmcp-admin show --servers\`, because a file replaces" \
 		"all of them: $(admin_command "$first" "apply --servers -") <SERVERS_FILE"
 	echo "- replace a dead host: erlmcp init $(quote "$dir") --remove OLD_HOST NEW_HOST"
+	if uses_systemd; then
+		echo "- copy the hourly backups off each HOST, which you must do regularly: mkdir -p backups &&" \
+			"ssh HOST sudo tar -C /var/backups/erlmcp -cf - . | tar -C backups -xf -"
+	fi
 	echo "- restore after all disks are lost: erlmcp init $(quote "$dir") --restore BACKUP_FILE"
 }
 
