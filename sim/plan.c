@@ -831,6 +831,8 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "homes 1\n");
 	if (p->reissues)
 		fprintf(out, "reissues 1\n");
+	if (p->repeats)
+		fprintf(out, "repeats 1\n");
 	if (p->logins)
 		fprintf(out, "logins 1\n");
 	fprintf(out, "length %.6f\n", (double)p->length_us / (double)SECOND);
@@ -926,6 +928,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		         sscanf(text, "denials %u", &p.denials) == 1 ||
 		         sscanf(text, "homes %u", &p.homes) == 1 ||
 		         sscanf(text, "reissues %u", &p.reissues) == 1 ||
+		         sscanf(text, "repeats %u", &p.repeats) == 1 ||
 		         sscanf(text, "keys %u", &p.keys) == 1 ||
 		         sscanf(text, "logins %u", &p.logins) == 1)
 			;

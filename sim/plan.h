@@ -195,6 +195,7 @@ struct plan {
 	unsigned revisions; /* nonzero if operators commit configuration revisions */
 	unsigned logins;    /* nonzero if clients redeem codes and refresh tokens */
 	unsigned reissues;  /* nonzero if clients send long sessionless writes again */
+	unsigned repeats;   /* nonzero if clients often repeat a call at once; never generated */
 	/* Nonzero if users with tight limits, who lose their access during calls, replace the MCP
 	 * clients. Needs upstreams. */
 	unsigned denials;

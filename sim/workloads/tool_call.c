@@ -22,10 +22,12 @@ enum {
 	LATE_PERCENT = 30,    /* chance of going offline when a connection breaks */
 	ENDLESS_PERCENT = 15, /* chance of keeping the choice of a tool that never ends */
 	CANCEL_PERCENT = 4,
-	TASK_PERCENT = 70,        /* chance of asking for a task if the tool allows it */
-	REPLAY_PERCENT = 50,      /* chance of resending a call that has succeeded, with its key */
-	REPEAT_PERCENT = 10,      /* chance of repeating the previous request verbatim */
-	REPEAT_DELAY_US = 100000, /* time for the cluster to learn that a call has ended */
+	TASK_PERCENT = 70,         /* chance of asking for a task if the tool allows it */
+	REPLAY_PERCENT = 50,       /* chance of resending a call that has succeeded, with its key */
+	REPEAT_PERCENT = 10,       /* chance of repeating the previous request verbatim */
+	REPEAT_DELAY_US = 100000,  /* minimum time before that */
+	EAGER_REPEAT_PERCENT = 70, /* with plan.repeats, which also removes that minimum */
+	EAGER_GAP_MAX_US = 20000,  /* likewise instead of GAP_MAX_US */
 	CANCEL_LINGER_US = 3000000, /* the connection is closed this long after canceling */
 	BODY_MAX = 4096,
 };
@@ -56,6 +58,8 @@ static void schedule_replay(struct tool_call *t)
 
 static void become_idle(struct tool_call *t)
 {
+	const int64_t gap_max_us = t->caller->world->plan.repeats ? EAGER_GAP_MAX_US : GAP_MAX_US;
+
 	if (t->caller->world->plan.retention && t->succeeded && t->key[0] != '\0' && !t->replayed &&
 	    world_chance(caller_prng(t), REPLAY_PERCENT)) {
 		schedule_replay(t);
@@ -64,7 +68,7 @@ static void become_idle(struct tool_call *t)
 	t->state = TOOL_CALL_IDLE;
 	sim_http_close(&t->conn);
 	sim_http_close(&t->side_conn);
-	tool_call_set_timer(t, prng_range(caller_prng(t), 0, GAP_MAX_US));
+	tool_call_set_timer(t, prng_range(caller_prng(t), 0, gap_max_us));
 }
 
 /* --- Completion ------------------------------------------------------------------------------ */
@@ -436,10 +440,13 @@ static void on_call_response(struct sim_http_conn *conn, const struct sim_http_p
 static bool should_repeat_call(const struct tool_call *t)
 {
 	const struct mcp_caller *c = t->caller;
+	const bool is_eager = c->world->plan.repeats != 0;
 
-	if (!t->ended || t->cancelled || t->wants_task || c->version == MCP_2026_07_28 ||
-	    c->world->now_us - t->ended_us < REPEAT_DELAY_US ||
-	    !world_chance(caller_prng(t), REPEAT_PERCENT))
+	if (!t->ended || t->cancelled || t->wants_task || c->version == MCP_2026_07_28)
+		return false;
+	if (!is_eager && c->world->now_us - t->ended_us < REPEAT_DELAY_US)
+		return false;
+	if (!world_chance(caller_prng(t), is_eager ? EAGER_REPEAT_PERCENT : REPEAT_PERCENT))
 		return false;
 	for (unsigned i = 0; i < CALLER_CONCURRENCY; i++) {
 		if (&c->calls[i] != t && c->calls[i].id == t->id)

@@ -26,7 +26,7 @@ foreach name : [
   'upstreams-flap',
   'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split', 'minority-shuts-down',
   'syncing-unknown-keys', 'distant-catch-up', 'stalled-only-voter', 'lossy-follower',
-  'syncing-waits-add-up', 'syncing-two-snapshots',
+  'syncing-waits-add-up', 'syncing-two-snapshots', 'repeats-overtake-delivery',
   'note-repeated', 'growth-lease', 'growth-old-copy', 'growth-old-copy-beside-empty-node',
   'growth-old-copy-recovered', 'growth-old-copy-disputed']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 120)

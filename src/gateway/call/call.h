@@ -217,6 +217,7 @@ struct call_table {
 	struct timer_queue *timers;              /* calls waiting for JOURNAL_DELAY_MS */
 	struct timer_queue *late_timers;         /* calls waiting for LATE_JOURNAL_DELAY_MS */
 	struct queue evictions;                  /* in flight (eviction.c) */
+	struct queue inquiries;                  /* struct delivery_inquiry */
 	struct backlog backlog;
 	struct result_cache result_cache;
 	uint64_t last_relay_id;

@@ -7,6 +7,7 @@
 #include "gateway/call/backlog.h"
 #include "gateway/call/call.h"
 #include "gateway/call/deadline.h"
+#include "gateway/call/delivery.h"
 #include "gateway/call/eviction.h"
 #include "gateway/call/forward.h"
 #include "gateway/call/forwarded.h"
@@ -136,7 +137,11 @@ void calls_on_peer_message(struct gateway *gw, uint64_t from, struct bytes_view 
 {
 	struct forwarded_message f;
 
-	if (forwarded_message_decode(message, &f) == ST_OK)
+	if (forwarded_message_decode(message, &f) != ST_OK)
+		return;
+	if (f.type == FORWARD_INQUIRY || f.type == FORWARD_RECORDED)
+		delivery_on_message(gw, from, &f);
+	else
 		peer_on_message(gw, from, &f);
 }
 
@@ -174,6 +179,7 @@ void calls_open(struct gateway *gw, struct uv_loop_s *loop)
 	queue_init(&table->all);
 	queue_init(&table->retries);
 	queue_init(&table->evictions);
+	queue_init(&table->inquiries);
 	queue_init(&table->backlog.messages);
 	queue_init(&table->result_cache.results);
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
@@ -226,6 +232,7 @@ void calls_tick(struct gateway *gw)
 	gateway_call_check_deadlines(gw, now_us - gw->calls->last_tick_us);
 	gw->calls->last_tick_us = now_us;
 	continue_waiting_calls(gw);
+	delivery_tick(gw);
 	result_cache_expire(gw, now_us - (int64_t)JOURNAL_RETENTION_MS * 1000);
 	journal_check_room(gw, now_us);
 	policy_hook_tick(gw, now_us);

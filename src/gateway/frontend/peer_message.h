@@ -40,6 +40,8 @@ enum peer_handler {
 	X(FORWARD_RESPONSE, 'e', CALL)                 \
 	X(FORWARD_GONE, 'g', CALL)                     \
 	X(FORWARD_CANCELED, 'x', CALL)                 \
+	X(FORWARD_INQUIRY, 'i', CALL)                  \
+	X(FORWARD_RECORDED, 'o', CALL)                 \
 	X(BUSY_SESSIONS, 'R', RECONNECTION)            \
 	X(PLACEMENT_ADVERTISEMENT, 'P', ADVERTISEMENT) \
 	X(PLACEMENT_ASSIGNMENT, 'A', ASSIGNMENT)       \

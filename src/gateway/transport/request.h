@@ -117,8 +117,8 @@ struct protocol_ops {
 	/* PHASE_ROUTE: start the linearizable read with request->lookup. Unlike the other
 	 * functions, it returns false if the request needs no read. */
 	bool (*start_read)(struct mcp_request *request);
-	/* PHASE_ROUTE, once request->read is set: start another read and return true if that one is
-	 * not conclusive. May be NULL. */
+	/* PHASE_ROUTE, once request->read is set: if that read is not conclusive, start another
+	 * one, now or later, and return true. May be NULL. */
 	bool (*repeat_read)(struct mcp_request *request);
 	/* PHASE_DISPATCH: fill in the fields of a new response that this version uses, or NULL. */
 	void (*init_response)(const struct mcp_request *request, struct response *response);
@@ -273,6 +273,7 @@ struct mcp_request {
 	 * if the tool is now read-only, or if this may be a resend. */
 	enum { MARKER_UNREAD, MARKER_READING, MARKER_ABSENT, MARKER_FOUND } marker_state;
 	bool marker_has_journal; /* sessionless: the journal of that call still exists */
+	bool has_inquired;       /* see gateway/call/delivery.h */
 	bool confirming;         /* the read only confirms the credential */
 	struct queue park_link;  /* in transport.parked, or unlinked */
 	bool was_parked;         /* it is or has been in that queue */

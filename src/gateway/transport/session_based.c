@@ -1,5 +1,8 @@
 /* Pipeline operations for the protocol versions that have sessions, MCP 2024-11-05 through
  * 2025-11-25. */
+#include <stdlib.h>
+
+#include "gateway/call/delivery.h"
 #include "gateway/call/eviction.h"
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_index.h"
@@ -12,6 +15,7 @@
 #include "gateway/transport/response.h"
 #include "gateway/transport/session_tasks.h"
 #include "gateway/transport/subscriber.h"
+#include "lib/base/alloc.h"
 
 static bool reject_unknown_session(struct mcp_request *request)
 {
@@ -107,21 +111,74 @@ static bool start_read(struct mcp_request *request)
 	return true;
 }
 
-/* A mutating request that matches an undelivered call is a resend, unless the record of that
- * delivery is still on its way into the log. A read after a barrier tells the two apart. */
-static bool repeat_read(struct mcp_request *request)
+/* Return whether a mutating request without a key is identical to a call that has an outcome, but
+ * no record of its delivery. If so, *ret_stream is that call's journal. */
+static bool matches_undelivered_call(const struct mcp_request *request, uint32_t *ret_stream)
 {
 	AUTO_BUF id = buf_with_limit(SIZE_MAX);
-	bool matches;
 
-	if (request->lookup.barrier || request->entry == NULL || request->entry->read_only ||
-	    request->stored == NULL || json_object_get(request->root, MCP_IDEMPOTENCY_KEY) != NULL)
+	if (request->entry == NULL || request->entry->read_only || request->stored == NULL ||
+	    json_object_get(request->root, MCP_IDEMPOTENCY_KEY) != NULL)
 		return false;
 	rpc_put_value(&id, request->message.id);
-	matches =
-	    buf_status(&id) == ST_OK && journal_awaits_delivery(*request->stored, buf_view(&id));
-	request->lookup.barrier = matches;
-	return matches && start_read(request);
+	return buf_status(&id) == ST_OK &&
+	       journal_awaits_delivery(*request->stored, buf_view(&id)) &&
+	       journal_select_stream(*request->stored,
+	                             gateway_json_digest(request->gateway, request->root), false,
+	                             ret_stream);
+}
+
+/* A request that reads its session again once all deliveries of its predecessor are recorded. */
+struct delivery_wait {
+	struct delivery_inquiry inquiry;
+	struct cleanup cleanup;
+	struct mcp_request *request;
+};
+
+static void on_wait_abandoned(struct cleanup *cleanup)
+{
+	struct delivery_wait *wait = CONTAINER_OF(cleanup, struct delivery_wait, cleanup);
+
+	delivery_inquiry_cancel(&wait->inquiry);
+	free(wait);
+}
+
+static void on_deliveries_recorded(struct delivery_inquiry *inquiry)
+{
+	struct delivery_wait *wait = CONTAINER_OF(inquiry, struct delivery_wait, inquiry);
+
+	wait->request->cleanup = NULL;
+	(void)start_read(wait->request);
+	free(wait);
+}
+
+static void await_deliveries(struct mcp_request *request, uint32_t stream)
+{
+	struct delivery_wait *wait = xcalloc(1, sizeof *wait);
+
+	wait->inquiry.on_done = on_deliveries_recorded;
+	wait->cleanup.run = on_wait_abandoned;
+	wait->request = request;
+	request->cleanup = &wait->cleanup;
+	request->has_inquired = true;
+	delivery_inquiry_start(request->gateway, &wait->inquiry, &request->session.id, stream);
+}
+
+/* A request that matches an undelivered call is a resend, unless the record of that delivery is
+ * still on its way into the log. A read after a barrier finds a record that has reached the leader,
+ * as it usually has. Otherwise the other nodes are asked. */
+static bool repeat_read(struct mcp_request *request)
+{
+	uint32_t stream;
+
+	if (request->has_inquired || !matches_undelivered_call(request, &stream))
+		return false;
+	if (request->lookup.barrier) {
+		await_deliveries(request, stream);
+		return true;
+	}
+	request->lookup.barrier = true;
+	return start_read(request);
 }
 
 static void send_unresolved(const struct mcp_request *request, struct response *response)
