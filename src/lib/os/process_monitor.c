@@ -57,6 +57,8 @@ struct entry {
 	ino_t inode;
 	uint64_t start_time;
 	uint64_t cpu_ticks;
+	clockid_t cpu_clock;
+	int64_t cpu_ns; /* of all threads, before its files were last read; 0 if unknown */
 	uint64_t waits; /* voluntary context switches */
 	uint64_t private_memory;
 	uint64_t shared_memory;
@@ -65,6 +67,7 @@ struct entry {
 	bool awaits_exec;   /* our child, which still shares our memory (subprocess_spawn.h) */
 	char state;         /* of its main thread */
 	bool is_new;        /* first seen in this pass */
+	bool has_slept;     /* since the previous pass, whose figures it keeps */
 	/* For a child, its process group as far as the pass after this one has listed it. */
 	struct process_resources listed;
 	bool demoted;
@@ -325,16 +328,54 @@ static bool table_append(struct table *t, const struct entry *e)
 	return true;
 }
 
-/* Fill in the entry for a directory in /proc. Returns false if the process has exited. */
-static bool refresh_entry(const struct table *known, pid_t pid, ino_t inode, struct entry *ret)
+static bool is_host_crowded(const struct process_monitor *m)
 {
-	const struct entry *old = table_find(known, pid);
+	return m->load.runnable > process_crowd_size(&m->quotas).of[RESOURCE_RUNNABLE];
+}
+
+static int64_t read_cpu_ns(clockid_t clock)
+{
+	struct timespec used;
+
+	if (clock_gettime(clock, &used) != 0)
+		return 0;
+	return (int64_t)used.tv_sec * 1000000000 + used.tv_nsec;
+}
+
+/* A process cannot take anything without running, and its clock is much cheaper to read than its
+ * files. In a crowd, it may have woken up and still be waiting for a CPU. */
+static bool has_slept_since(const struct process_monitor *m, const struct entry *old)
+{
+	return old->state == 'S' && old->cpu_ns != 0 && !is_host_crowded(m) &&
+	       read_cpu_ns(old->cpu_clock) == old->cpu_ns;
+}
+
+static void keep_figures(const struct entry *old, struct entry *ret)
+{
+	*ret = *old;
+	ret->has_slept = true;
+	ret->is_new = ret->demoted = ret->sample.busy = false;
+	ret->sample.resources.of[RESOURCE_RUNNABLE] = 0;
+	ret->listed = (struct process_resources){0};
+}
+
+/* Fill in the entry for a directory in /proc. Returns false if the process has exited. */
+static bool refresh_entry(const struct process_monitor *m, pid_t pid, ino_t inode,
+                          struct entry *ret)
+{
+	const struct entry *old = table_find(&m->known, pid);
 
 	*ret = (struct entry){.sample.pid = pid, .inode = inode};
 	if (old != NULL && old->sample.root == 0 && old->inode == inode) {
 		ret->start_time = old->start_time;
 		return true;
 	}
+	if (old != NULL && old->inode == inode && has_slept_since(m, old)) {
+		keep_figures(old, ret);
+		return true;
+	}
+	if (clock_getcpuclockid(pid, &ret->cpu_clock) == 0)
+		ret->cpu_ns = read_cpu_ns(ret->cpu_clock);
 	if (!read_stat(ret))
 		return false;
 	ret->is_new = old == NULL || old->start_time != ret->start_time;
@@ -399,7 +440,7 @@ static bool list_processes(struct process_monitor *m, struct table *ret)
 		const pid_t pid = (pid_t)strtol(item->d_name, NULL, 10);
 		struct entry e;
 
-		if (pid <= 0 || !refresh_entry(&m->known, pid, item->d_ino, &e))
+		if (pid <= 0 || !refresh_entry(m, pid, item->d_ino, &e))
 			continue;
 		tally_group(m, &e);
 		ok = table_append(ret, &e);
@@ -431,8 +472,7 @@ static pid_t find_root(const struct table *t, const struct entry *e, pid_t self)
 static void measure_tree(struct process_monitor *m, struct entry *members, size_t n)
 {
 	const uint64_t runnable_max = m->quotas.of[RESOURCE_RUNNABLE];
-	const bool is_crowded =
-	    m->load.runnable > process_crowd_size(&m->quotas).of[RESOURCE_RUNNABLE];
+	const bool is_crowded = is_host_crowded(m);
 	const int64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	struct descriptor_scan scan = {.descriptors_max = m->quotas.of[RESOURCE_DESCRIPTORS],
 	                               .epoll_watches_max = m->quotas.of[RESOURCE_EPOLL_WATCHES]};
@@ -442,6 +482,8 @@ static void measure_tree(struct process_monitor *m, struct entry *members, size_
 	for (size_t i = 0; i < n; i++)
 		needs_scan = needs_scan || members[i].sample.busy || members[i].descriptors.denied;
 	for (struct entry *e = members; e < members + n; e++) {
+		if (e->has_slept && !needs_scan)
+			continue;
 		read_usage(e, needs_scan ? &scan : NULL);
 		if (needs_scan)
 			e->scanned_ms = now_ms;
