@@ -195,28 +195,24 @@ print_restore_commands() {
 	done
 }
 
-# HAProxy's files come last, because installing them starts it.
 print_restore() {
 	echo "These steps are for hosts without data. On any other, first stop HAProxy and the node, and"
 	echo "empty the data directory (doc/operations/backups.md)."
 	if uses_systemd; then
-		echo "Copy the nodes' files. Each host needs the packages erlmcp and haproxy, and the programs"
-		echo "that your servers use:"
-		for host in $(hosts_of "$nodes"); do print_copy "$host" "$host"; done
+		balancer=
+		[ ! -d haproxy ] || balancer=' haproxy'
+		echo "Copy the files. Each host needs the packages erlmcp and haproxy, and the programs that"
+		echo "your servers use:"
+		for host in $(hosts_of "$nodes"); do print_copy "$host" "$host$balancer"; done
 	fi
 	print_restore_commands
-	echo "Start all nodes. The others rejoin by themselves:"
+	echo "Start all nodes. They serve once a majority has joined, but clients still get 503:"
 	for host in $(hosts_of "$nodes"); do echo "  $(start_command "$host")"; done
-	echo "Make the API keys work again. Add --except ID,USER,... for those that you revoked after the backup:"
+	if [ -d haproxy ] && ! uses_systemd; then echo "  $(balancer_command)"; fi
+	echo "Repeat any blocks and changes of the rules that came after the backup. \`erlmcp-admin user list\`"
+	echo "and \`erlmcp-admin show\` print what it has. Only then let clients in, and add --except ID,USER,..."
+	echo "for the API keys that you have revoked since:"
 	echo "  $(admin_command "$first" "key reinstate")"
-	echo "Repeat any blocks and changes of the rules that came after the backup. Only then let clients in:"
-	if [ ! -d haproxy ]; then
-		echo "start your load balancer."
-	elif uses_systemd; then
-		for host in $(hosts_of "$nodes"); do print_copy "$host" haproxy; done
-	else
-		echo "  $(balancer_command)"
-	fi
 }
 
 # These lines are not indented, because they are not steps to follow now.

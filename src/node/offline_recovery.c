@@ -163,7 +163,8 @@ static void init_identity(const struct recovery_plan *plan, struct identity *id)
 	memset(id, 0, sizeof *id);
 	id->state = IDENTITY_ADMITTED;
 	id->log_written = true;
-	id->cluster_id = identity_derive_cluster_id(plan->parent_id, node_random(NULL));
+	id->cluster_id =
+	    identity_derive_cluster_id(plan->parent_id, plan->origin, node_random(NULL));
 	id->raft_id = node_random(NULL) | 1;
 	id->promise_max_ms = plan->promise_max_ms;
 	id->parent_id = plan->parent_id;

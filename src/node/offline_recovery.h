@@ -79,6 +79,7 @@ struct recovery_plan {
 	uint64_t index;          /* first log index, after all commands in the store */
 	uint64_t parent_id;      /* ID of the cluster that the store came from */
 	uint64_t parent_index;   /* last log index inherited from that cluster */
+	enum cluster_origin origin;
 };
 
 /* Bootstrap a new single-member cluster from store s: write and verify a new log, archive the

@@ -8,6 +8,7 @@ import pathlib
 
 import pytest
 
+import guides
 from engine import TOP
 from lab import wait_until
 
@@ -248,3 +249,28 @@ def test_vm_args_and_new_addresses(boxes, tmp_path):
         boxes.run("docker rm -f " + " ".join(f"holder-{name}" for name in NAMES))
     boxes.expect("docker compose up -d")
     boxes.wait_in_sync()
+
+
+@pytest.mark.thorough
+def test_restore(boxes, tmp_path):
+    """the manual's commands restore a backup into empty volumes, and clients wait for the operator"""
+    admin = f"docker exec {NAMES[0]} erlmcp-admin"
+    request = boxes.engine.on_host("curl -sS http://127.0.0.1:8081/mcp")
+    boxes.expect("docker compose up -d")
+    boxes.wait_in_sync()
+    boxes.create_session(NAMES[0])
+    boxes.expect(f"{admin} backup /opt/erlmcp/data/monday.backup")
+    boxes.expect(f"docker cp {NAMES[0]}:/opt/erlmcp/data/monday.backup {tmp_path}/FILE")
+    tmp_path.chmod(0o755)
+    (tmp_path / "FILE").chmod(0o644)
+    boxes.expect("docker compose down -v")
+
+    (commands,) = guides.blocks("operations/backups.md", "sh", "Restoring with Docker")
+    for command in commands.replace("$PWD", str(tmp_path)).splitlines():
+        boxes.expect(command)
+    boxes.wait_serving()
+    boxes.expect(request, "restored from a backup")
+    boxes.expect(f"{admin} key reinstate", "opened the restored cluster")
+    assert "restored from a backup" not in boxes.expect(request)
+    boxes.wait_in_sync()
+    boxes.expect_sessions()

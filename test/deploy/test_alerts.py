@@ -440,6 +440,7 @@ CASES = {
         "6m",
         {"alarm": "state_version"},
     ),
+    "ErlmcpClosedAfterRestore": (alarm("restored", A, B), "15m", "16m", {}),
     "ErlmcpRecoveryIncomplete": (alarm("degraded_after_recovery", A, B), "15m", "16m", {}),
     "ErlmcpNetworkInterferes": (
         alarm("large_packets_lost", A),

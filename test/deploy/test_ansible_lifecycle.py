@@ -57,9 +57,9 @@ class Lifecycle(BusyDeployment):
         self.play("-e", "erlmcp_await_restore=true")
         self.hosts.ssh(2, f"echo '{backup}' | base64 -d | erlmcp-admin restore -")
         self.on_all("systemctl start erlmcp")
-        self.hosts.ssh(2, "erlmcp-admin key reinstate")
-        self.on_all("! ss -Hltn sport = :443 | grep .")
         self.play()
+        self.on_all("erlmcp-admin status | grep 'restored, and closed to clients'")
+        self.hosts.ssh(2, "erlmcp-admin key reinstate")
         with self.under_load():  # with the keys from before the loss
             self.cluster_id = self.check_one_cluster()
 

@@ -362,7 +362,6 @@ def follow_backups(site):
     restore.check(site.shell(script))
     site.on(1, "sudo erlmcp-admin key reinstate")
     site.wait_healthy()
-    site.on_all("systemctl start haproxy")
     assert site.check_one_cluster() != cluster_id
     site.wait_result(site.alice, "wiki_get-env", "token-of-wiki")
 

@@ -208,11 +208,11 @@ class Team(InitDeployment):
         self.install_packages(2, 3, 4)
         steps = steps_in(self.shell("erlmcp init team --restore backup"))
         assert count_commands(steps) == {"node2": 3, "node3": 1, "node4": 1}
-        self.follow(steps[:-3])
-        self.wait_healthy()
-        self.on_all("! ss -Hltn sport = :443 | grep .")
-        self.follow(steps[-3:])
+        self.follow(steps[:-1])
         wait_until(self.is_ready, STEP_MAX_S, "the URL works")
+        assert "restored from a backup" in self.curl("/mcp")
+        self.follow(steps[-1:])
+        self.wait_healthy()
 
     def is_ready(self):
         return "ready: ok" in self.shell(

@@ -226,11 +226,13 @@ def test_single_member_keeps_its_revision(command):
         first.kill9()
         if command == "restore":
             first.wipe()
+            first.settings["ERLMCP_QUORUM_SIZE"] = "1"
             assert "files may be older" in first.admin("restore", backup).text
         else:
             assert "withdrawn permissions" in first.admin("cluster", "recover", "--yes").text
         first.start()
         wait_alarm(first, "the rules file")
+        first.admin("key", "reinstate")
         lab.expect(1, "alice", "a")
         apply(first, "rules")
         lab.expect(2, "bob", "a")

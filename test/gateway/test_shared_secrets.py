@@ -119,10 +119,12 @@ def test_life_of_a_secret(tmp_path):
 
         for node in nodes:
             node.kill9()
-        first.wipe()
+            node.wipe()
         first.admin("restore", str(backup))
         first.start()
-        lab.wait_serving(first)
+        second.start()
+        lab.wait_serving(first, second)
+        first.admin("key", "reinstate")
         wait_token(first, NEW)
 
 

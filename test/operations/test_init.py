@@ -182,19 +182,19 @@ def test_steps_for_servers(tmp_path):
 
 
 def test_steps_of_a_restore(tmp_path):
-    """the backup is verified, one host restores, and the load balancers come last"""
+    """the backup is verified, one host restores, and `key reinstate` comes last"""
     backup = pathlib.Path(__file__).resolve().parents[1] / "stored/0.10.0/erlmcp.backup"
     three_nodes(tmp_path)
     assert "not a backup" in init(tmp_path, "team", "--restore", "mcp.json", status=1).stderr
     init(tmp_path, "team", "--restore", backup, "192.0.2.4", status=64)
     steps = commands(init(tmp_path, "team", "--restore", backup))
     start = "sudo systemctl enable --now erlmcp erlmcp-backup.timer"
-    assert steps[3:8] == [
+    assert steps[3:] == [
         f"ssh 192.0.2.1 sudo erlmcp-admin restore - <{backup}",
         *(f"ssh 192.0.2.{number} {start}" for number in (1, 2, 3)),
         "ssh 192.0.2.1 sudo erlmcp-admin key reinstate",
     ]
-    assert [" haproxy |" in step for step in steps] == [False] * 8 + [True] * 3
+    assert [" haproxy |" in step for step in steps] == [True] * 3 + [False] * 5
 
 
 def test_steps_of_a_restore_with_packs(tmp_path):

@@ -119,10 +119,11 @@ def test_log_that_began_at_version_1(tmp_path):
 
         for node in lab.nodes:
             node.kill9()
-        first.wipe()
+            node.wipe()
         first.admin("restore", str(backup))
-        first.start()
-        wait_ready(first)
+        for node in lab.nodes:
+            node.start()
+        wait_ready(*lab.nodes)
         first.admin("key", "reinstate")
         check(first)
 

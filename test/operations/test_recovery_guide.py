@@ -47,7 +47,7 @@ await node1 'node1: fenced'
 for host in node2 node3; do ssh $host systemctl start erlmcp; done
 await node1 'ALARM majority of disks lost'
 """
-WAITS = {"ssh node1 sudo erlmcp-admin key list": "await node1 'node1: serving'\n"}
+WAITS = {"ssh node1 sudo erlmcp-admin user list": "await node1 'node1: serving'\n"}
 # node2 has ERLMCP_JOIN, as under the playbook, and node3 does not.
 REJOINED = "await node1 '3 voters, quorum'; await node1 'All members can reach'\n"
 VARIABLE = [

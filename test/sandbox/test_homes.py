@@ -550,6 +550,7 @@ def test_files_outlast_a_holiday_and_a_move():
         node.wipe()
         node.admin("restore", backup)
         lab.serve("a", "u")
+        node.admin("key", "reinstate")
         wait_until(
             lambda: not [*moved.glob("*/home/.cache/tool"), *moved.glob("*/tmp/scratch")]
             and not homes(node, "bob"),

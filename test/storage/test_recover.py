@@ -151,11 +151,8 @@ def test_backup_and_restore(cluster):
     assert f"{others[1].name} does not respond" in output
     assert "can bring back withdrawn permissions" in output, output
     assert "repeat any `erlmcp-admin secret set`" in output, output
-    assert "it will serve alone" in output and "ERLMCP_QUORUM_SIZE is ignored" in output, output
+    assert "serves once 2 of its 3 seeds have joined" in output, output
     first.start()
-    cluster.wait_serving(first)
-    check_recovering(first)
-    assert sessions(first) == 301 and cluster.read(first) == 7
 
     # A member that has its data is rejected; empty ones rejoin without a command.
     empty, old = others
@@ -165,6 +162,9 @@ def test_backup_and_restore(cluster):
     old.kill9()
     old.wipe()
     empty.start()
+    check_recovering(first, voters=2)
+    assert sessions(first) == 301
+    assert cluster.read(first) == 7
     old.start()
     cluster.wait_fully_connected(timeout=60)
     for node in cluster.nodes:

@@ -229,7 +229,7 @@ def test_backup(name):
         lab.admin("restore", backup)
         lab.start()
         for key in lab.contents["keys"]:
-            assert team.User(lab.member, "holder", key).send_hello().status == 401
+            assert team.User(lab.member, "holder", key).send_hello().status == 503
         suspended = lab.contents.get("suspended")
         lab.admin("key", "reinstate", *(["--except", ",".join(suspended)] if suspended else []))
         lab.check_reports("key list", "history")

@@ -31,6 +31,7 @@ def listed(node):
 def restore(lab, node, backup):
     node.stop()
     node.wipe()
+    node.settings["ERLMCP_QUORUM_SIZE"] = "1"
     printed = node.admin("restore", backup).text
     node.start()
     lab.wait_serving(node)
@@ -63,14 +64,12 @@ def test_restore_revives_no_key(tmp_path):
         printed = restore(lab, node, str(tmp_path / "monday"))
         command = re.search(r"`erlmcp-admin (key reinstate)`", printed)[1].split()
 
-        assert [status_of(node, key) for key in keys] == [401, 401, 401]
-        assert "is suspended" in team.User(node, "ann", ann).post("tools/list").read().decode()
-        forged = team.User(node, "ann", ann[:-64] + "0" * 64)
-        assert "is suspended" not in forged.post("tools/list").read().decode()
+        assert [status_of(node, key) for key in keys] == [503, 503, 503]
         assert list(listed(node).values()) == ["suspended"] * 303
         assert "key reinstate" in node.admin("key", "list").stderr
         assert json.loads(node.admin("key", "list", "--json").stdout)[0]["suspended"] is True
-        assert status_of(node, team.create_key(node, "new")) == 200
+        new = team.create_key(node, "new")
+        assert status_of(node, new) == 503
 
         assert "bbo is not" in node.admin(*command, "--except", "bbo", code=1).output
         node.admin(*command, "--except", "bob", "--except", "ann", code=64)
@@ -78,12 +77,16 @@ def test_restore_revives_no_key(tmp_path):
         node.admin("backup", str(tmp_path / "tuesday"))
         restore(lab, node, str(tmp_path / "tuesday"))
         assert set(listed(node).values()) == {"suspended"}
+        assert status_of(node, new) == 503
 
         done = node.admin(*command, "--except", f"{key_id(bob)},eve@example.com")
         assert "reinstated 302 keys, and left 2 suspended" in done.text
         node.restart()
         lab.wait_serving()
         assert [status_of(node, key) for key in keys] == [200, 401, 401]
+        assert "is suspended" in team.User(node, "bob", bob).post("tools/list").read().decode()
+        forged = team.User(node, "bob", bob[:-64] + "0" * 64)
+        assert "is suspended" not in forged.post("tools/list").read().decode()
         node.admin("key", "revoke", bob)
         assert "reinstated 1 key" in node.admin(*command).text
         assert [status_of(node, key) for key in keys] == [200, 401, 200]
@@ -166,4 +169,13 @@ def test_previous_release_accepts_no_suspended_key():
         assert "logins of MCP clients (1)" in recover(lab, node)
         check_after_downgrade()
         restore(lab, node, backup)
+        assert status_of(node, ann) == 503
         check_after_downgrade()
+
+        node.stop()
+        node.wipe()
+        node.admin("restore", backup)
+        node.release = previous_release()  # it opens the data as `restore` has left it
+        node.start()
+        lab.wait_serving(node)
+        assert [status_of(node, key) for key in (ann, bob)] == [401, 401]

@@ -260,6 +260,17 @@ groups:
           runbook: doc/runbooks/RB-007-full-cluster-outage.md#recovering-from-quorum-loss
           escalation: network engineer, 1 hour
 
+      - alert: ErlmcpClosedAfterRestore
+        expr: max by (job) (erlmcp_alarm_active{alarm="restored"} == 1)
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A restored cluster still refuses all clients"
+          description: "Repeat later blocks and rules on {{ $labels.job }}, and then run `erlmcp-admin key reinstate`."
+          runbook: doc/runbooks/RB-007-full-cluster-outage.md#restored-and-closed-to-clients
+          escalation: network engineer, 15 minutes
+
       - alert: ErlmcpNetworkInterferes
         expr: erlmcp_alarm_active{alarm=~"large_packets_lost|wrongly_declared_dead"} == 1
         for: 1m

@@ -50,6 +50,11 @@ bool accounts_are_linked(const json_t *a, const json_t *b);
 /* key_uses_table maps the public ID of an API key to such an object, but records only requests from
  * api_key_warning_ms() on. A row expires after API_KEY_NOTICE_MS. */
 
+/* restored_table has the row RESTORED_KEY, whose value is empty, from a restore until `erlmcp-admin
+ * key reinstate`. Meanwhile no client is admitted, because the backup lacks any later blocks and
+ * rules. */
+#define RESTORED_KEY "closed"
+
 /* The decode and free_decoded callbacks of a mirror whose rows are JSON. */
 void *identity_row_decode(const struct table_row *row);
 void identity_row_free(void *decoded);

@@ -424,7 +424,7 @@ static const struct cli_command core_commands[] = {
     {.name = "restore",
      .group = CLI_GROUP_RECOVER,
      .args = "FILE [--packs DIRECTORY]... [--packs-only] [--dry-run]",
-     .summary = "Create a new single-node cluster from a backup",
+     .summary = "Create a new cluster from a backup",
      .details =
          "The local node must be stopped and its data directory empty, and no seed may run "
          "as a member of a cluster. FILE is verified first, and - means standard input. Root "

@@ -172,7 +172,7 @@ bool offline_suspend_keys(const struct cli *c, struct store *s, uint64_t index, 
 	if (*ret_keys > 0)
 		(void)printf(
 		    "suspends: all API keys (%zu), because some may have been revoked since.\n"
-		    "          Once the node serves, make them work again with\n"
+		    "          After the review below, make them work again with\n"
 		    "          `erlmcp-admin key reinstate`\n"
 		    "          and add --except ID,USER,... to leave out those that were.\n\n",
 		    *ret_keys);
@@ -220,8 +220,8 @@ int offline_finish_interrupted(const struct cli *c, bool confirmed)
 		return -1; /* the interrupted operation only moved the data aside */
 	(void)printf(
 	    "completed the interrupted operation: this node now forms cluster %016" PRIx64 ".\n"
-	    "Start it, and the other members with empty data directories. Any API keys are\n"
-	    "suspended until you run `erlmcp-admin key reinstate`.\n",
+	    "Start it, and the other members with empty data directories. Repeat any lost\n"
+	    "blocks and rules, and then run `erlmcp-admin key reinstate`.\n",
 	    id.cluster_id);
 	if (old_log_dir[0] != '\0')
 		(void)printf("The old log is kept in %s/%s.\n", data_dir, old_log_dir);

@@ -154,6 +154,7 @@ static int bootstrap_recovered(const struct cli *c, const struct recovery_info *
 	    .promise_max_ms = r->identity.promise_max_ms,
 	    .term = r->log.term + 1,
 	    .index = index,
+	    .origin = ORIGIN_RECOVERY,
 	    .parent_id = r->identity.cluster_id,
 	    .parent_index = r->log.last_index,
 	};

@@ -25,8 +25,10 @@
 #include "node/cli/remote.h"
 #include "node/cli/service.h"
 #include "node/cli/survey.h"
+#include "replication/cluster/quorum.h"
 #include "replication/store/archive.h"
 #include "replication/store/store.h"
+#include "replication/table/discard.h"
 #include "replication/table/list.h"
 
 enum { PROBE_TIMEOUT_MS = 5000, SUMMARY_BYTES_MAX = 1 << 20, CLUSTER_ID_SIZE = 17 };
@@ -59,6 +61,32 @@ static bool forget_disks(const struct cli *c, struct store *s)
 	return offline_discard_table(c, s, &home_members_table, store_index(s) + 1, &n_rows);
 }
 
+static bool close_to_clients(const struct cli *c, struct store *s)
+{
+	const enum status st =
+	    table_insert(s, &restored_table, store_index(s) + 1, RESTORED_KEY, text_view(""));
+
+	if (st != ST_OK)
+		(void)fprintf(stderr, "%s: cannot close the cluster to clients: %s\n", c->program,
+		              status_text(st));
+	return st == ST_OK;
+}
+
+static void print_next_steps(const struct node_config *v)
+{
+	if (v->n_expected == 1 || v->quorum_size == 1)
+		(void)printf("Start this node; it will serve alone.\n");
+	else
+		(void)printf("Start this node, and the other seeds with empty data directories. "
+		             "The cluster\n"
+		             "serves once %u of its %zu seeds have joined, or alone with "
+		             "ERLMCP_QUORUM_SIZE=1.\n",
+		             quorum_needed(1, v->n_expected), v->n_expected);
+	(void)printf(
+	    "Clients get 503 until you have repeated later blocks and rules, and then run\n"
+	    "`erlmcp-admin key reinstate`.\n");
+}
+
 static int bootstrap_restored(const struct cli *c, const struct archive_header *header,
                               struct store *s)
 {
@@ -68,6 +96,7 @@ static int bootstrap_restored(const struct cli *c, const struct archive_header *
 	    .promise_max_ms = header->promise_max_ms,
 	    .term = 1,
 	    .index = store_index(s) + 1,
+	    .origin = ORIGIN_RESTORE,
 	    .parent_id = header->cluster_id,
 	    .parent_index = header->index,
 	};
@@ -83,12 +112,9 @@ static int bootstrap_restored(const struct cli *c, const struct archive_header *
 		              "%s: warning: cannot write to %s, so the node may take its servers "
 		              "and rules for edits\n",
 		              c->program, v->data_dir);
-	(void)printf(
-	    "restored: %s now forms cluster %016" PRIx64 ".\n"
-	    "Start this node; it will serve alone. Then start the other members with empty\n"
-	    "data directories, and they rejoin. Start the load balancers last.\n"
-	    "ERLMCP_QUORUM_SIZE is ignored until the cluster has that many voters again.\n",
-	    v->node_name, id.cluster_id);
+	(void)printf("restored: %s now forms cluster %016" PRIx64 ".\n", v->node_name,
+	             id.cluster_id);
+	print_next_steps(v);
 	offline_print_how_to_start(c);
 	return CLI_OK;
 }
@@ -238,7 +264,8 @@ static int restore_locked(struct cli *c, const struct archive_header *header, st
 	if (code >= 0)
 		return code;
 	if (!check_restorable(c, s, &n_warnings) || !forget_disks(c, s) ||
-	    !discard_sign_ins(c, s) || !offline_suspend_keys(c, s, store_index(s) + 1, &n_keys))
+	    !close_to_clients(c, s) || !discard_sign_ins(c, s) ||
+	    !offline_suspend_keys(c, s, store_index(s) + 1, &n_keys))
 		return CLI_FAILED;
 	offline_warn_about_revocations("after the backup");
 	if (revision_of_backup(s) > 0)

@@ -359,7 +359,12 @@ enum auth_result auth_check(struct authentication *a, const struct http_head *he
 	if (!check_host(gw, host, local))
 		return AUTH_BAD_HOST_OR_ORIGIN;
 	/* A CORS preflight request carries no credentials. */
-	if (!credentials_required(gw) || (head->method == HTTP_METHOD_OPTIONS && !a->is_page))
+	if (head->method == HTTP_METHOD_OPTIONS && !a->is_page)
+		return AUTH_ANONYMOUS;
+	/* Operators need the status page after a restore. Its users are subject to a lapse. */
+	if (auth_is_closed(gw) && !a->is_page)
+		return auth_reject_closed(a);
+	if (!credentials_required(gw))
 		return AUTH_ANONYMOUS;
 	return check_credential(a, head);
 }

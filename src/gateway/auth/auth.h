@@ -158,6 +158,19 @@ void auth_resume_all(struct queue *queue);
  * this again returns AUTH_UNAVAILABLE. */
 enum auth_result auth_wait_for_table(struct authentication *a);
 
+/* Return whether the cluster admits no client, because it was restored and nobody has run
+ * `erlmcp-admin key reinstate` since. */
+bool auth_is_closed(const struct gateway *gw);
+
+/* Why a request is rejected meanwhile. */
+#define AUTH_CLOSED                                                                        \
+	"the gateway was restored from a backup, and admits nobody until an operator has " \
+	"reviewed it and run `erlmcp-admin key reinstate`"
+
+/* Turn a request away because auth_is_closed(). Returns AUTH_PENDING until a read has confirmed
+ * that or has failed, and then AUTH_UNAVAILABLE. */
+enum auth_result auth_reject_closed(struct authentication *a);
+
 /* Return the row of provider_users_table for a user, or NULL. It is valid until the next reply from
  * the replica. */
 const json_t *auth_find_provider_user(const struct gateway *gw, const char *user);

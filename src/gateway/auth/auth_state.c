@@ -30,6 +30,7 @@ struct auth_state {
 	struct table_mirror logins;
 	struct table_mirror provider_users;
 	struct table_mirror last_uses;
+	struct table_mirror restored;
 	json_t *keys_by_user;          /* see index_row() */
 	json_t *logins_by_user;        /* likewise */
 	json_t *blocks_by_user;        /* likewise */
@@ -391,22 +392,49 @@ static bool has_suspended_key(const struct authentication *a)
 	return api_key_is_suspended(key->hash);
 }
 
+/* The row is in the cluster's first snapshot, so the mirror can lack it only while the node has no
+ * data. An MCP request then waits for the digest key, and is checked again. */
+bool auth_is_closed(const struct gateway *gw)
+{
+	return gw->auth->restored.n_rows > 0 || gw->auth->restored.lost;
+}
+
+enum auth_result auth_reject_closed(struct authentication *a)
+{
+	if (!a->confirmed && auth_wait_for_table(a) == AUTH_PENDING)
+		return AUTH_PENDING; /* it may have just been opened on another node */
+	a->reason = AUTH_CLOSED;
+	return AUTH_UNAVAILABLE;
+}
+
+/* Return why this node cannot tell whether a user's credential is still valid, or NULL. */
+static const char *find_obstacle(const struct authentication *a)
+{
+	const struct auth_state *s = a->gateway->auth;
+	const struct user_identity *caller = &a->caller.identity;
+	const bool needs_lost_logins = caller->login_id != NULL && s->logins.lost;
+
+	if (s->keys.lost || s->blocks.lost || s->provider_users.lost || needs_lost_logins)
+		return status_text(ST_NOMEM);
+	if (auth_is_closed(a->gateway))
+		return AUTH_CLOSED;
+	if (caller->expires_ms != 0 && !frontend_clocks_agree(a->gateway->frontend))
+		return "the members have not agreed on the time yet; if this persists, check their "
+		       "clocks";
+	return NULL;
+}
+
 enum auth_lapse auth_find_lapse(struct authentication *a)
 {
 	const struct auth_state *s = a->gateway->auth;
 	const struct user_identity caller = a->caller.identity;
 	const int64_t now_ms = frontend_agreed_wall_ms(a->gateway->frontend);
-	const bool needs_lost_logins = caller.login_id != NULL && s->logins.lost;
+	const char *obstacle = find_obstacle(a);
 	const char *conflict;
 	enum auth_lapse lapse;
 
-	if (s->keys.lost || s->blocks.lost || s->provider_users.lost || needs_lost_logins) {
-		a->reason = status_text(ST_NOMEM);
-		return LAPSE_UNVERIFIABLE;
-	}
-	if (caller.expires_ms != 0 && !frontend_clocks_agree(a->gateway->frontend)) {
-		a->reason = "the members have not agreed on the time yet; if this persists, check "
-		            "their clocks";
+	if (obstacle != NULL) {
+		a->reason = obstacle;
 		return LAPSE_UNVERIFIABLE;
 	}
 	if (caller.key_id != NULL && table_mirror_find(&s->keys, caller.key_id, now_ms) == NULL) {
@@ -839,6 +867,8 @@ void auth_state_open(struct gateway *gw)
 	                                          .free_decoded = identity_row_free};
 	s->last_uses.table = &last_use_table;
 	frontend_mirror_table(gw->frontend, &s->last_uses);
+	s->restored.table = &restored_table;
+	frontend_mirror_table(gw->frontend, &s->restored);
 	if (gw->config.account_url != NULL) {
 		frontend_mirror_table(gw->frontend, &s->logins);
 		frontend_mirror_table(gw->frontend, &s->provider_users);
@@ -854,6 +884,7 @@ void auth_state_free(struct auth_state *s)
 	table_mirror_close(&s->logins);
 	table_mirror_close(&s->provider_users);
 	table_mirror_close(&s->last_uses);
+	table_mirror_close(&s->restored);
 	json_decref(s->issued);
 	json_decref(s->keys_by_user);
 	json_decref(s->logins_by_user);
@@ -877,12 +908,23 @@ static void recheck_if_due(struct gateway *gw)
 		recheck_expiring_requests(gw);
 }
 
+static void update_restored_alarm(struct gateway *gw)
+{
+	static const char detail[] =
+	    "every MCP request and sign-in gets 503, because the backup lacks any later blocks and "
+	    "rules. Repeat those, and then run `erlmcp-admin key reinstate`";
+
+	frontend_set_alarm(gw->frontend, ALARM_RESTORED,
+	                   gw->auth->restored.n_rows > 0 ? detail : NULL);
+}
+
 void auth_state_tick(struct gateway *gw)
 {
 	auth_expire_waits(&gw->auth->confirming, frontend_now_us(gw->frontend));
 	auth_expire_waits(&gw->auth->next_read, frontend_now_us(gw->frontend));
 	last_use_tick(&gw->auth->uses);
 	last_use_tick(&gw->auth->key_uses);
+	update_restored_alarm(gw);
 	if (frontend_is_serving(gw->frontend))
 		gw->auth->serving_us = frontend_now_us(gw->frontend);
 	if (!queue_empty(&gw->auth->open) || !queue_empty(&gw->auth->expiring))

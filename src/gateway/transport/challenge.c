@@ -72,6 +72,16 @@ static void send_unverifiable(struct mcp_request *request)
 	rejection_send(request, NULL, &rejection);
 }
 
+static void send_closed(struct mcp_request *request)
+{
+	const struct rejection rejection = {.http_status = 503,
+	                                    .rpc_code = RPC_REJECTED,
+	                                    .cause = AUTH_CLOSED,
+	                                    .advice = "try again later"};
+
+	rejection_send(request, NULL, &rejection);
+}
+
 void challenge_send(struct mcp_request *request, enum auth_result result)
 {
 	const char *reason = request->auth.reason;
@@ -83,6 +93,8 @@ void challenge_send(struct mcp_request *request, enum auth_result result)
 		             "the token lacks a scope that this request needs");
 	else if (result == AUTH_BLOCKED)
 		request_send_error(request, 403, NULL, RPC_REJECTED, reason);
+	else if (auth_is_closed(request->gateway))
+		send_closed(request);
 	else
 		send_unverifiable(request);
 }

@@ -35,6 +35,8 @@ static bool format_quorum_warning(const struct node *n, const struct status_samp
 
 	if (voters == 0)
 		return config_quorum_warning(n->config, ret, cap);
+	if (s->cluster.awaits_seeds) /* the reason for its state says so */
+		return false;
 	if (s->raft.n_members > 1 && n->config->n_expected == 1) {
 		(void)snprintf(
 		    ret, cap,

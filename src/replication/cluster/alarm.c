@@ -37,6 +37,7 @@ static const char *const runbooks[ALARM_COUNT] = {
     [ALARM_MEMORY] = "RB-009, Resyncing a member",
     [ALARM_DISKS] = "RB-007, Recovering from quorum loss",
     [ALARM_RECOVERING] = "RB-007, Recovering from quorum loss",
+    [ALARM_RESTORED] = "RB-007, Restored, and closed to clients",
     [ALARM_DETECTORS] = "RB-010, Step 1: Check Network Connectivity",
     [ALARM_HTTP_FULL] = "RB-001, Connection limit",
     [ALARM_QUEUING] = "RB-001, Overload",

@@ -119,7 +119,9 @@
 	/* An access rule constrains an argument that its tool lacks. */              \
 	X(RULE_INEFFECTIVE, "rule_ineffective", "ineffective access rule")            \
 	/* The table of homes has no room for another. */                             \
-	X(HOMES_FULL, "homes_full", "table of homes full")
+	X(HOMES_FULL, "homes_full", "table of homes full")                            \
+	/* Clients are refused until `erlmcp-admin key reinstate`. */                 \
+	X(RESTORED, "restored", "restored, and closed to clients")
 
 /* Conditions that a node reports as needing an operator's attention. ALARM_MAP lists and describes
  * them. */

@@ -8,6 +8,7 @@
 #include "replication/cluster/detectors.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/plan.h"
+#include "replication/cluster/restored.h"
 #include "replication/cluster/standby.h"
 #include "replication/cluster/view.h"
 
@@ -132,6 +133,8 @@ static void update_recovery_state(struct cluster *c)
 	const struct raft_view *raft = c->raft;
 
 	if (!c->identity.recovering || !raft->config_committed || raft->n_members == 0)
+		return;
+	if (restored_awaits_seeds(c))
 		return;
 	if (raft->n_voters >= c->config.quorum_size) {
 		c->identity.recovering = false;

@@ -65,7 +65,7 @@ struct change_quorum change_quorum_after(const struct cluster *c, const struct r
 		s.voters++;
 		s.available += counts_toward_quorum(c, raft, added_id);
 	}
-	s.quorum = view_quorum_for(c, s.voters);
+	s.quorum = view_quorum_for_change(c, s.voters);
 	return s;
 }
 

@@ -13,6 +13,7 @@
 #include "replication/cluster/internal.h"
 #include "replication/cluster/plan.h"
 #include "replication/cluster/remedies.h"
+#include "replication/cluster/restored.h"
 #include "replication/cluster/stalled_disk.h"
 #include "replication/cluster/view.h"
 
@@ -159,6 +160,12 @@ static bool check_admissible(struct validation *v)
 		              "directory aside, keeping homes in place, restart it and run this "
 		              "command again",
 		              m->name);
+	if (restored_awaits_seeds(v->c) && !m->expected)
+		return reject(
+		    v, ST_REFUSED,
+		    "%.100s is not in ERLMCP_SEED_NODES of %.100s, and a restored cluster "
+		    "admits only its seeds until a majority of them has joined",
+		    m->name, v->c->config.self);
 	if (m->seed_match == SEEDS_UNKNOWN)
 		return reject(v, ST_AGAIN, "%.100s is still connecting: try again", m->name);
 	if (m->seed_match == SEEDS_MISMATCH)

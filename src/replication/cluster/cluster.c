@@ -24,6 +24,7 @@
 #include "replication/cluster/links.h"
 #include "replication/cluster/nonmembers.h"
 #include "replication/cluster/refused.h"
+#include "replication/cluster/restored.h"
 #include "replication/cluster/rounds.h"
 #include "replication/cluster/slow_disk.h"
 #include "replication/cluster/stalled_disk.h"
@@ -350,6 +351,7 @@ static void begin_step(struct cluster *c, const struct cluster_event *ev)
 	}
 	c->has_initial_stored = true;
 	c->sole_voter = ev->raft->n_voters == 1 && view_is_voter(c, ev->raft, cluster_self(c));
+	restored_count_seeds(c);
 	/* Once a leadership transfer starts, the lease must not be renewed in this term. */
 	if (ev->raft->role == ROLE_LEADER && ev->raft->transferring)
 		cluster_release_lease(c);

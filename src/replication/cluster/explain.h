@@ -93,6 +93,13 @@
 	  "this node, and stop any removed member. Otherwise, restore connectivity to the other "  \
 	  "members. Removing ERLMCP_SEED_NODES to serve alone is safe only if no other node has "  \
 	  "ever joined.")                                                                          \
+	X(AWAITING_SEEDS, "awaiting_seeds",                                                        \
+	  "A restored cluster serves only once a majority of its seeds has joined, so that "       \
+	  "members of the lost cluster cannot serve beside it.",                                   \
+	  "RB-007, Recovering from quorum loss",                                                   \
+	  "Start the other seeds with empty data directories. If one does not join by itself, "    \
+	  "run `erlmcp-admin cluster join NODE`. To serve alone, make sure that no old member "    \
+	  "can return, and restart this node with ERLMCP_QUORUM_SIZE=1.")                          \
 	X(OLD_COPY, "old_copy",                                                                    \
 	  "A peer has shown that the cluster has grown since this node's data was written.",       \
 	  "RB-007, Recovering from quorum loss",                                                   \

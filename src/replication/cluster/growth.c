@@ -65,7 +65,7 @@ static bool is_meant_to_grow(const struct cluster *c)
 bool growth_may_change_members(const struct cluster *c, const struct raft_view *raft,
                                int64_t now_us)
 {
-	if (lease_end_us(c, raft) > now_us)
+	if (lease_for_change_end_us(c, raft) > now_us)
 		return true;
 	if (raft->role != ROLE_LEADER || !growth_awaits_second_voter(c))
 		return false;

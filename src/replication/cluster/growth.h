@@ -52,7 +52,7 @@ bool growth_awaits_second_voter(const struct cluster *c);
 bool growth_needs_seeds(const struct cluster *c);
 
 /* Return true if this leader may change the membership at the monotonic time now_us: it has a
- * lease, or it is a trusted sole voter that needs a second voter to get one. */
+ * lease for that, or it is a trusted sole voter that needs a second voter to get one. */
 bool growth_may_change_members(const struct cluster *c, const struct raft_view *raft,
                                int64_t now_us);
 

@@ -32,13 +32,20 @@ static const char magic[MAGIC_LEN + 1] = "ERLMCPID";
 
 #define LOW_32_MASK UINT64_C(0xffffffff)
 
-uint64_t identity_derive_cluster_id(uint64_t parent_id, uint64_t random)
+uint64_t identity_derive_cluster_id(uint64_t parent_id, enum cluster_origin origin, uint64_t random)
 {
-	uint64_t low = (random & LOW_32_MASK) | 1; /* ensures a nonzero ID */
+	uint64_t low = (random & LOW_32_MASK) | 1 | 4; /* the latter ensures a nonzero ID */
 
+	if (origin == ORIGIN_RESTORE)
+		low ^= 1;
 	if (low == (parent_id & LOW_32_MASK))
 		low ^= 2;
 	return (parent_id & ~LOW_32_MASK) | low;
+}
+
+enum cluster_origin identity_origin(uint64_t cluster_id)
+{
+	return (cluster_id & 1) == 0 ? ORIGIN_RESTORE : ORIGIN_RECOVERY;
 }
 
 bool identity_same_lineage(uint64_t cluster_id, uint64_t other_id)

@@ -42,18 +42,30 @@ struct identity {
 	struct identity_member members[MEMBERS_MAX];
 	uint64_t parent_id;    /* ID of the cluster this one was recovered from, or 0 */
 	uint64_t parent_index; /* last log index inherited from the parent cluster */
-	/* The cluster was recovered and has not yet grown back to ERLMCP_QUORUM_SIZE voters. Until
-	 * it has, that setting does not raise the quorum. */
+	/* The cluster was recovered or restored, and has not yet grown back to ERLMCP_QUORUM_SIZE
+	 * voters. Until it has, that setting does not raise the quorum. */
 	bool recovering;
 	/* If not 0, this node is fenced until an operator readmits it, because the majority lacks
 	 * the entry that it committed at this index. See conflict.h. */
 	uint64_t conflict_index;
 };
 
+/* Where a cluster that descends from another got its data. */
+enum cluster_origin {
+	ORIGIN_RECOVERY, /* a member's disk */
+	ORIGIN_RESTORE,  /* a backup; see restored.h */
+};
+
 /* Return a new nonzero ID for a cluster recovered or restored from cluster parent_id. It keeps the
- * parent's upper 32 bits, so that two IDs reveal whether their clusters share history. The lower
- * bits are derived from random. */
-uint64_t identity_derive_cluster_id(uint64_t parent_id, uint64_t random);
+ * parent's upper 32 bits, so that two IDs reveal whether their clusters share history.
+ *
+ * The lowest bit is clear only after a restore. Members thus learn the origin when they join, and
+ * older releases can still read the identity file. The other bits are derived from random. */
+uint64_t identity_derive_cluster_id(uint64_t parent_id, enum cluster_origin origin,
+                                    uint64_t random);
+
+/* Return the origin that was passed to identity_derive_cluster_id() to make this ID. */
+enum cluster_origin identity_origin(uint64_t cluster_id);
 
 /* Return true if two cluster IDs descend from the same original cluster, that is, their upper 32
  * bits match. */

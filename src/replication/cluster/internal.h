@@ -192,6 +192,7 @@ struct cluster {
 	bool sole_voter;    /* this node is the only voter in the latest configuration */
 	bool had_other_voters; /* it was not, at some point since this process started */
 	enum growth_state growth;
+	unsigned joined_seeds;    /* while identity.recovering: the seeds that are voters */
 	int64_t raft_started_us;  /* when the log had been loaded */
 	bool bootstrap_committed; /* the first commit after bootstrap is known to have happened */
 

@@ -79,7 +79,8 @@ int64_t lease_promise_end_us(const struct cluster *c, const struct raft_view *ra
 	return 0;
 }
 
-int64_t lease_end_us(const struct cluster *c, const struct raft_view *raft)
+static int64_t promised_until_us(const struct cluster *c, const struct raft_view *raft,
+                                 unsigned needed)
 {
 	int64_t ends[MEMBERS_MAX];
 	size_t n = 0;
@@ -92,8 +93,18 @@ int64_t lease_end_us(const struct cluster *c, const struct raft_view *raft)
 		if (raft->members[i].voter)
 			ends[n++] = lease_promise_end_us(c, raft, &raft->members[i]);
 	}
-	end = quorum_value(ends, n, view_quorum_for(c, n), 0);
+	end = quorum_value(ends, n, needed, 0);
 	return end > c->config.lease_guard_us ? end - c->config.lease_guard_us : 0;
+}
+
+int64_t lease_end_us(const struct cluster *c, const struct raft_view *raft)
+{
+	return promised_until_us(c, raft, view_quorum_for(c, raft->n_voters));
+}
+
+int64_t lease_for_change_end_us(const struct cluster *c, const struct raft_view *raft)
+{
+	return promised_until_us(c, raft, view_quorum_for_change(c, raft->n_voters));
 }
 
 static int64_t follower_lease_end_us(const struct cluster *c, const struct raft_view *raft)

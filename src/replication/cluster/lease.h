@@ -50,6 +50,9 @@ int64_t lease_promise_end_us(const struct cluster *c, const struct raft_view *ra
  * holds no lease. */
 int64_t lease_end_us(const struct cluster *c, const struct raft_view *raft);
 
+/* Like lease_end_us(), but with the quorum of view_quorum_for_change(). */
+int64_t lease_for_change_end_us(const struct cluster *c, const struct raft_view *raft);
+
 /* Return the monotonic time, in microseconds, until which this node is covered by a lease: its own
  * if it is the leader, otherwise its leader's. Returns 0 if there is no lease. */
 int64_t lease_confirmed_until_us(const struct cluster *c, const struct raft_view *raft);

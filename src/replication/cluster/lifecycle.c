@@ -9,6 +9,7 @@
 #include "replication/cluster/internal.h"
 #include "replication/cluster/lease.h"
 #include "replication/cluster/quorum.h"
+#include "replication/cluster/restored.h"
 #include "replication/cluster/state_reason.h"
 #include "replication/cluster/view.h"
 
@@ -227,7 +228,7 @@ static struct cluster_action *emit_countdown(struct cluster *c, enum cluster_act
 static void update_countdown(struct cluster *c)
 {
 	bool minority = c->state == CLUSTER_FENCED && !conflict_is_fenced(c) &&
-	                !growth_is_under_way(c) &&
+	                !growth_is_under_way(c) && !restored_awaits_seeds(c) &&
 	                view_reachable_voters(c, c->raft) < view_current_quorum(c, c->raft);
 
 	if (minority != (c->countdown_since_us >= 0)) {

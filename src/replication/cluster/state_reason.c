@@ -8,6 +8,7 @@
 #include "replication/cluster/internal.h"
 #include "replication/cluster/links.h"
 #include "replication/cluster/refused.h"
+#include "replication/cluster/restored.h"
 #include "replication/cluster/stalled_disk.h"
 #include "replication/cluster/view.h"
 
@@ -61,6 +62,12 @@ static enum cause forming_cause(const struct cluster *c)
 	return c->config.lost_disk ? CAUSE_DATA_SET_ASIDE : CAUSE_NOT_BOOTSTRAPPED;
 }
 
+/* A node that has just been admitted does not know the voters yet. */
+static bool awaits_seeds(const struct cluster *c, const struct raft_view *raft)
+{
+	return raft->n_voters > 0 && restored_awaits_seeds(c);
+}
+
 static enum cause fenced_cause(const struct cluster *c, const struct raft_view *raft,
                                int64_t now_us)
 {
@@ -68,6 +75,8 @@ static enum cause fenced_cause(const struct cluster *c, const struct raft_view *
 
 	if (c->growth == GROWTH_OUTDATED)
 		return CAUSE_OLD_COPY;
+	if (awaits_seeds(c, raft))
+		return CAUSE_AWAITING_SEEDS;
 	if (growth_awaits_second_voter(c))
 		return CAUSE_ONLY_VOTER;
 	if (c->confirmed_end_us == 0)
@@ -108,6 +117,8 @@ static bool lacks_write_quorum(const struct cluster *c, const struct raft_view *
 static enum cause syncing_cause(const struct cluster *c, const struct raft_view *raft,
                                 int64_t now_us)
 {
+	if (awaits_seeds(c, raft))
+		return CAUSE_AWAITING_SEEDS;
 	if (c->confirmed_end_us <= now_us)
 		return CAUSE_NOT_CONFIRMED;
 	return lacks_write_quorum(c, raft, now_us) ? CAUSE_NO_WRITE_QUORUM : CAUSE_CATCHING_UP;
@@ -424,6 +435,25 @@ static void format_fenced(struct reason_writer *w)
 		append_stalled_disks(w);
 }
 
+static void format_awaiting_seeds(struct reason_writer *w)
+{
+	const struct cluster *c = w->c;
+	const char *separator = ": ";
+
+	append(
+	    w,
+	    "the restored cluster serves once %u of its %zu seeds have joined, or alone with "
+	    "ERLMCP_QUORUM_SIZE=1; waiting for %u of these to start with an empty data directory",
+	    restored_seeds_needed(c), c->config.n_expected,
+	    restored_seeds_needed(c) - c->joined_seeds);
+	for (size_t i = 0; i < c->config.n_expected; i++) {
+		if (restored_has_joined(w->raft, c->config.expected[i]))
+			continue;
+		append(w, "%s%.100s", separator, c->config.expected[i]);
+		separator = ", ";
+	}
+}
+
 static void format_stopped(struct reason_writer *w)
 {
 	append(w, "stopped; no longer serving requests");
@@ -447,5 +477,8 @@ void state_reason_format(const struct cluster *c, const struct raft_view *raft, 
 	ret[0] = '\0';
 	if (is_blocked_on_disk(c, raft, state))
 		append(&w, "this node's disk is hung; ");
-	formatters[state](&w);
+	if (w.cause == CAUSE_AWAITING_SEEDS)
+		format_awaiting_seeds(&w);
+	else
+		formatters[state](&w);
 }

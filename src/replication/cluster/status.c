@@ -11,6 +11,7 @@
 #include "replication/cluster/links.h"
 #include "replication/cluster/plan.h"
 #include "replication/cluster/refused.h"
+#include "replication/cluster/restored.h"
 #include "replication/cluster/stalled_disk.h"
 #include "replication/cluster/state_reason.h"
 #include "replication/cluster/view.h"
@@ -168,8 +169,9 @@ void cluster_status(const struct cluster *c, const struct raft_view *raft, int64
 	ret->quorum_size = c->config.quorum_size;
 	ret->needs_seeds = growth_needs_seeds(c);
 	/* A growing cluster lacks voters. Its quorum size is right, and must not be lowered. */
-	ret->quorum_mismatch =
-	    c->config.quorum_size != ret->configured && !growth_awaits_second_voter(c);
+	ret->awaits_seeds = restored_awaits_seeds(c);
+	ret->quorum_mismatch = c->config.quorum_size != ret->configured && !ret->awaits_seeds &&
+	                       !growth_awaits_second_voter(c);
 	ret->refusal = refused_quorum_loss_reason(c, raft, now_us);
 	ret->recovering = c->identity.recovering;
 	describe_change(c, raft, ret->change);

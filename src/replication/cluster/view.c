@@ -4,11 +4,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "replication/cluster/alarm.h"
 #include "replication/cluster/duration.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/quorum.h"
+#include "replication/cluster/restored.h"
 
 const struct raft_member *raft_view_find_name(const struct raft_view *raft, const char *name)
 {
@@ -493,7 +495,7 @@ unsigned view_reachable_voters(const struct cluster *c, const struct raft_view *
 	return n;
 }
 
-unsigned view_quorum_for(const struct cluster *c, size_t n_voters)
+static unsigned quorum_of_voters(const struct cluster *c, size_t n_voters)
 {
 	const bool undersized = n_voters > 0 && n_voters < c->config.quorum_size;
 	const unsigned size =
@@ -501,6 +503,20 @@ unsigned view_quorum_for(const struct cluster *c, size_t n_voters)
 	const unsigned needed = quorum_needed(size, n_voters);
 
 	return needed == 1 && growth_is_distrusted(c) ? 2 : needed;
+}
+
+unsigned view_quorum_for(const struct cluster *c, size_t n_voters)
+{
+	if (restored_lacks_seeds(c, n_voters))
+		return MAX(restored_seeds_needed(c), (unsigned)n_voters + 1);
+	return quorum_of_voters(c, n_voters);
+}
+
+unsigned view_quorum_for_change(const struct cluster *c, size_t n_voters)
+{
+	if (restored_awaits_seeds(c))
+		return quorum_of_voters(c, n_voters);
+	return view_quorum_for(c, n_voters);
 }
 
 unsigned view_current_quorum(const struct cluster *c, const struct raft_view *raft)

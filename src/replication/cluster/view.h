@@ -102,8 +102,12 @@ unsigned view_reachable_voters(const struct cluster *c, const struct raft_view *
 /* Return the quorum for a configuration of n_voters voters, as computed by quorum_needed(). After
  * quorum-loss recovery or a restore from backup, a simple majority suffices until the cluster has
  * grown back to ERLMCP_QUORUM_SIZE voters. A sole voter that may be an old copy is no quorum
- * (growth.h). */
+ * (growth.h), and neither are all voters of a restored cluster that lacks seeds (restored.h). */
 unsigned view_quorum_for(const struct cluster *c, size_t n_voters);
+
+/* Like view_quorum_for(), but for changing the membership, which a restored cluster must do before
+ * it serves. */
+unsigned view_quorum_for_change(const struct cluster *c, size_t n_voters);
 
 /* Return the number of voters required for a quorum in the latest Raft configuration or, before
  * bootstrap, among the expected initial members. */

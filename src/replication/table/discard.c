@@ -11,20 +11,35 @@ static void append_key(void *keys, const struct table_row *row)
 	buf_u8(keys, '\0');
 }
 
+static struct command_header header_at_store_time(const struct store *store)
+{
+	const int64_t now_ms = store_time_ms(store);
+
+	return (struct command_header){.now_ms = now_ms, .wall_ms = store_wall_ms(store, now_ms)};
+}
+
+static enum status apply(struct store *store, uint64_t index, const struct buf *command)
+{
+	AUTO_BUF result = buf_with_limit(STORE_RESULT_MAX);
+	struct store_reply reply;
+	enum status st = buf_status(command);
+
+	if (st == ST_OK)
+		st = store_apply(store, index, command->base, command->len, &result);
+	if (st == ST_OK)
+		st = store_result_decode(result.base, result.len, &reply);
+	return st == ST_OK ? store_result_status(reply.result) : st;
+}
+
 /* Write the row's entry, or delete it if entry is NULL. */
 static enum status change_row(struct store *store, const struct table *table, uint64_t index,
                               const char *key, const struct buf *entry)
 {
-	const int64_t now_ms = store_time_ms(store);
-	const struct command_header header = {.now_ms = now_ms,
-	                                      .wall_ms = store_wall_ms(store, now_ms)};
+	const struct command_header header = header_at_store_time(store);
 	const struct session_id id = tables_session();
 	char name[SESSION_KEY_MAX + 1];
 	struct command_key entry_key = {.bytes = (const uint8_t *)name};
-	struct store_reply reply;
 	AUTO_BUF command = buf_with_limit(COMMAND_MAX);
-	AUTO_BUF result = buf_with_limit(STORE_RESULT_MAX);
-	enum status st;
 
 	if (!layout_entry_name(table, key, name))
 		return ST_INVALID;
@@ -33,12 +48,19 @@ static enum status change_row(struct store *store, const struct table *table, ui
 		command_unset(&command, &header, &id, &entry_key);
 	else
 		command_put(&command, &header, &id, &entry_key, entry->base, entry->len);
-	st = buf_status(&command);
-	if (st == ST_OK)
-		st = store_apply(store, index, command.base, command.len, &result);
-	if (st == ST_OK)
-		st = store_result_decode(result.base, result.len, &reply);
-	return st == ST_OK ? store_result_status(reply.result) : st;
+	return apply(store, index, &command);
+}
+
+static enum status write_row(struct store *store, const struct table *table, uint64_t index,
+                             const char *key, const struct table_row *row)
+{
+	AUTO_BUF entry = buf_with_limit(COMMAND_MAX);
+
+	if (!layout_encode_value(table, row, &entry))
+		return ST_INVALID;
+	if (buf_status(&entry) != ST_OK)
+		return buf_status(&entry);
+	return change_row(store, table, index, key, &entry);
 }
 
 static enum status rewrite_row(struct store *store, const struct table *table, uint64_t index,
@@ -46,17 +68,12 @@ static enum status rewrite_row(struct store *store, const struct table *table, u
 {
 	struct table_row row = layout_find(store, table, key);
 	AUTO_BUF value = buf_with_limit(COMMAND_MAX);
-	AUTO_BUF entry = buf_with_limit(COMMAND_MAX);
 	const enum status st = rewrite(row.value, &value);
 
 	if (st != ST_OK)
 		return st == ST_EXISTS ? ST_OK : st;
 	row.value = buf_view(&value);
-	if (!layout_encode_value(table, &row, &entry))
-		return ST_INVALID;
-	if (buf_status(&entry) != ST_OK)
-		return buf_status(&entry);
-	return change_row(store, table, index, key, &entry);
+	return write_row(store, table, index, key, &row);
 }
 
 /* Deletes the rows if rewrite is NULL. */
@@ -93,4 +110,27 @@ enum status table_rewrite(struct store *store, const struct table *table, uint64
                           table_rewrite_cb rewrite, size_t *ret_rows)
 {
 	return change_rows(store, table, index, rewrite, ret_rows);
+}
+
+static enum status ensure_session(struct store *store, uint64_t index)
+{
+	const struct command_header header = header_at_store_time(store);
+	const struct session_id id = tables_session();
+	AUTO_BUF command = buf_with_limit(COMMAND_MAX);
+	struct session_view session;
+
+	if (store_get_session(store, &id, &session) == ST_OK)
+		return ST_OK;
+	command_create(&command, &header, &id, &layout_session_attrs);
+	return apply(store, index, &command);
+}
+
+enum status table_insert(struct store *store, const struct table *table, uint64_t index,
+                         const char *key, struct bytes_view value)
+{
+	const enum status st = ensure_session(store, index);
+
+	if (st != ST_OK)
+		return st;
+	return write_row(store, table, index, key, &(struct table_row){.value = value});
 }

@@ -1,5 +1,4 @@
-/* Emptying or rewriting a table in a store that no node is running, such as one loaded from a
- * backup. */
+/* Changing a table in a store that no node is running, such as one loaded from a backup. */
 #ifndef REPLICATION_TABLE_DISCARD_H
 #define REPLICATION_TABLE_DISCARD_H
 
@@ -18,5 +17,9 @@ typedef enum status (*table_rewrite_cb)(struct bytes_view value, struct buf *ret
  * returns the error of rewrite(). *ret_rows includes the rows that are kept. */
 CHECKED enum status table_rewrite(struct store *store, const struct table *table, uint64_t index,
                                   table_rewrite_cb rewrite, size_t *ret_rows);
+
+/* Like table_discard(), but write one row, which never expires and replaces any with its key. */
+CHECKED enum status table_insert(struct store *store, const struct table *table, uint64_t index,
+                                 const char *key, struct bytes_view value);
 
 #endif

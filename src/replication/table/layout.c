@@ -6,6 +6,12 @@
 #include "replication/store/table_changes.h"
 #include "replication/table/compat.h"
 
+/* No client can have this principal, so none can access the session. */
+static const char session_principal[] = "tables";
+
+const struct session_attrs layout_session_attrs = {.principal = (const uint8_t *)session_principal,
+                                                   .principal_len = sizeof session_principal - 1};
+
 static bool stores_expiry(const struct table *table)
 {
 	return compat_key_prefix(table) == NULL;

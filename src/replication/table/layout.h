@@ -5,9 +5,13 @@
 #ifndef REPLICATION_TABLE_LAYOUT_H
 #define REPLICATION_TABLE_LAYOUT_H
 
+#include "replication/store/command.h"
 #include "replication/store/limits.h"
 #include "replication/store/store.h"
 #include "replication/table/table.h"
+
+/* What the first write of a row creates tables_session() with. */
+extern const struct session_attrs layout_session_attrs;
 
 /* Store the name of a row's entry in ret. Returns false if it is too long. */
 bool layout_entry_name(const struct table *table, const char *key, char ret[SESSION_KEY_MAX + 1]);

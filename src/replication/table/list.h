@@ -26,6 +26,7 @@
 	X(homes, 55000, 8704 << 10)          \
 	X(home_members, 128, 36 << 10)       \
 	X(home_deletions, 2000, 256 << 10)   \
+	X(restored, 1, 64)                   \
 	X(digest_secret, 8, 512)
 
 #define TABLE_DECLARATION(name, rows, bytes) extern const struct table name##_table;

@@ -244,16 +244,12 @@ static struct lifetime lifetime_of_request(const struct table_request *request)
 static void propose_put(struct operation *op, const struct table_row *stored,
                         const struct command_key *unchanged)
 {
-	/* No client can have this principal, so none can access the session. */
-	static const char principal[] = "tables";
-	static const struct session_attrs attrs = {.principal = (const uint8_t *)principal,
-	                                           .principal_len = sizeof principal - 1};
 	struct state *state = op->tables->state;
 	struct session_view session;
 
 	if (store_get_session(state_store(state), &op->write.id, &session) != ST_OK) {
 		op->write.done = on_session_created;
-		state_create(state, &op->write, &attrs);
+		state_create(state, &op->write, &layout_session_attrs);
 	} else if (reserve_room(op, stored, byte_limit_of_put(op, stored, &session))) {
 		op->creates = !table_row_is_live(stored, op->now_ms);
 		op->write.head.lifetime = lifetime_of_request(&op->request);

@@ -156,6 +156,8 @@ static void send_denial(struct page_request *p, struct frontend *f, enum auth_re
 	if (p->auth.gateway != NULL && result != AUTH_UNAVAILABLE)
 		send_recorded_error(p, result == AUTH_BLOCKED || result == AUTH_INSUFFICIENT_SCOPE,
 		                    errors[result].code, errors[result].text);
+	else if (p->auth.gateway != NULL && auth_is_closed(p->auth.gateway))
+		send_error(f, p->auth.connection, 503, "Unavailable: " AUTH_CLOSED ".\n");
 	else
 		send_error(f, p->auth.connection, errors[result].code, errors[result].text);
 }

@@ -520,7 +520,9 @@ const struct cli_command key_commands[] = {
      .summary = "Make suspended API keys work again",
      .details =
          "A restore or recovery suspends all keys, because it can lose revocations. Leave out "
-         "those that you had revoked, and revoke them again.",
+         "those that you had revoked. A restored cluster refuses all clients until you run this, "
+         "so "
+         "first repeat any later blocks and rules.",
      .example = "--except 63c5c6d78aa8,mallory",
      .flags = reinstate_flags,
      .run = key_reinstate_command},

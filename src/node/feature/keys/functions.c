@@ -458,7 +458,7 @@ const struct api_entry key_functions[] = {
      .example = "erlmcp_auth:revoke_key(<<\"3f9c0a51be72\">>)."},
     {"erlmcp_auth", "reinstate_keys", 1, "Except", .handler = suspension_reinstate, .is_audited = true,
      .doc = "Makes all suspended API keys work again, but those of the comma-separated IDs and users. Returns {ok, Text}.",
-     .details = "Equivalent to `erlmcp-admin key reinstate`. If it fails, repeat it.",
+     .details = "Equivalent to `erlmcp-admin key reinstate`, which also opens a restored cluster to clients. If it fails, repeat it.",
      .example = "erlmcp_auth:reinstate_keys(<<\"3f9c0a51be72,mallory\">>)."},
     {"erlmcp_auth", "suspend_keys", 1, "Except", .handler = suspension_suspend, .is_audited = true,
      .doc = "Suspends all API keys but those with the comma-separated IDs, and ends all logins and browser sessions. Returns {ok, Text}.",

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "auth/identity/api_key.h"
+#include "auth/identity/tables.h"
 #include "lib/base/user_name.h"
 #include "node/api/api_state.h"
 #include "node/api/host.h"
@@ -24,7 +25,8 @@ struct job {
 	bool is_submitting; /* keeps puts that fail at once from nesting */
 	size_t changed;
 	size_t left_out;
-	enum status st; /* of the first failure */
+	bool has_opened; /* it has ended the refusal of clients after a restore */
+	enum status st;  /* of the first failure */
 	char summary[MESSAGE_MAX];
 };
 
@@ -120,7 +122,8 @@ static void finish(struct job *job)
 	struct api_call *call = job->call;
 	char text[2 * MESSAGE_MAX];
 
-	(void)snprintf(job->summary, sizeof job->summary, "%s %zu key%s",
+	(void)snprintf(job->summary, sizeof job->summary, "%s%s %zu key%s",
+	               job->has_opened ? "opened the restored cluster to clients, and " : "",
 	               job->suspends ? "ended all logins, and suspended" : "reinstated",
 	               job->changed, job->changed == 1 ? "" : "s");
 	call->subject = job->summary;
@@ -140,6 +143,27 @@ static void finish(struct job *job)
 		    "%s, and left %zu suspended: delete those with `erlmcp-admin key revoke`",
 		    job->summary, job->left_out);
 	api_reply(call, api_ok_term(&call->arena, term_binary(&call->arena, text, strlen(text))));
+}
+
+static void on_opened(void *arg, enum status st, const struct table_row *row)
+{
+	struct job *job = arg;
+
+	(void)row;
+	job->has_opened = st == ST_OK;
+	if (st != ST_NOT_FOUND)
+		job->st = st;
+	finish(job);
+}
+
+/* This comes last, so that no client is told that its key is suspended while it is reinstated. */
+static void open_to_clients(struct job *job)
+{
+	const struct api_host *host = job->call->host;
+	const struct table_request request = {
+	    .table = &restored_table, .action = TABLE_DELETE, .key = RESTORED_KEY};
+
+	table_submit(host->tables, &request, host->ops->wall_ms(host->arg), on_opened, job);
 }
 
 static void submit_rows(struct job *job);
@@ -217,7 +241,11 @@ static void submit_rows(struct job *job)
 			delete_row(job, user_tables[table].table, &row);
 	}
 	job->is_submitting = false;
-	if (job->in_flight == 0)
+	if (job->in_flight > 0)
+		return;
+	if (job->st == ST_OK && !job->suspends)
+		open_to_clients(job);
+	else
 		finish(job);
 }
 

@@ -8,7 +8,8 @@
 struct api_call;
 struct api_host;
 
-/* Handle erlmcp_auth:reinstate_keys/1. Changes nothing if an exception matches no suspended key. */
+/* Handle erlmcp_auth:reinstate_keys/1, which also opens a restored cluster to clients. Changes
+ * nothing if an exception matches no suspended key. */
 void suspension_reinstate(struct api_host *host, struct api_call *call);
 
 /* Handle erlmcp_auth:suspend_keys/1, which also deletes all logins and browser sessions. An

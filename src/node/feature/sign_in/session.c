@@ -178,6 +178,12 @@ bool browser_session_admit(struct frontend *f, uint64_t connection, const struct
 	}
 	if (request == NULL)
 		request = attach_request(f, connection, head);
+	if (auth_is_closed(gateway_of(f))) {
+		if (auth_reject_closed(&request->auth) == AUTH_UNAVAILABLE)
+			frontend_send_error_page(f, connection, 503, "Temporarily unavailable",
+			                         "You cannot sign in yet: " AUTH_CLOSED ".");
+		return false;
+	}
 	result = browser_session_check(&request->auth, head, request->session.id);
 	if (result == AUTH_UNAVAILABLE)
 		frontend_send_error_page(

@@ -365,7 +365,8 @@ TEST(survivor_of_former_cluster_does_not_stop_recovered_node)
 	struct node_fixture f;
 
 	open_sole_voter(&f);
-	f.c->identity.cluster_id++;
+	f.c->identity.cluster_id =
+	    identity_derive_cluster_id(f.c->identity.cluster_id, ORIGIN_RECOVERY, 0);
 	heartbeat = fixture_make_heartbeat(&f, 'b');
 	fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
 	assert_true(is_quorum_after_waiting(&f));

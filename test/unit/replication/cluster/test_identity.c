@@ -67,15 +67,29 @@ TEST(largest_identity_fits_file_limit)
 TEST(cluster_ids_with_common_ancestor_are_related)
 {
 	const uint64_t parent = 0x1122334455667788;
-	const uint64_t one = identity_derive_cluster_id(parent, 0xffffffff00000000);
-	const uint64_t two = identity_derive_cluster_id(one, 0x1234);
+	const uint64_t one =
+	    identity_derive_cluster_id(parent, ORIGIN_RECOVERY, 0xffffffff00000000);
+	const uint64_t two = identity_derive_cluster_id(one, ORIGIN_RESTORE, 0x1234);
 
 	assert_true(one != parent && two != one && two != parent);
 	assert_true(identity_same_lineage(one, parent));
 	assert_true(identity_same_lineage(two, parent));
 	assert_true(identity_same_lineage(two, one));
 	assert_false(identity_same_lineage(parent, 0x1122334555667788));
-	assert_true(identity_derive_cluster_id(parent, parent) != parent);
+}
+
+TEST(derived_cluster_id_is_new_and_records_its_origin)
+{
+	for (uint64_t parent = 0; parent < 16; parent++) {
+		for (enum cluster_origin origin = ORIGIN_RECOVERY; origin <= ORIGIN_RESTORE;
+		     origin++) {
+			const uint64_t id = identity_derive_cluster_id(parent, origin, parent);
+
+			assert_int_not_equal(id, 0);
+			assert_int_not_equal(id, parent);
+			assert_int_equal(identity_origin(id), origin);
+		}
+	}
 }
 
 TEST(bit_flips_and_truncation_are_detected)

@@ -11,6 +11,7 @@
 #include "replication/store/archive.h"
 #include "replication/store/internal.h"
 #include "replication/store/table_changes.h"
+#include "replication/table/discard.h"
 #include "replication/table/layout.h"
 #include "testing.h"
 
@@ -679,6 +680,21 @@ TEST(mirror_is_updated_before_the_reply)
 	}
 	assert_int_equal(service.updates, 2); /* none for the other table */
 	assert_true(service.hides_expired_row);
+}
+
+TEST(row_is_inserted_into_store_without_tables)
+{
+	struct store *store;
+	uint64_t index;
+
+	assert_int_equal(store_new(&store), ST_OK);
+	assert_int_equal(upgrade(store, STATE_VERSION_OLDEST).result, RESULT_OK);
+	index = store_index(store) + 1;
+	assert_int_equal(table_insert(store, &codes, index, "a", text_view("old")), ST_OK);
+	assert_int_equal(table_insert(store, &codes, index, "a", text_view("")), ST_OK);
+	assert_int_not_equal(layout_find(store, &codes, "a").revision, 0);
+	assert_int_equal(layout_find(store, &codes, "a").value.len, 0);
+	store_free(store);
 }
 
 /* Otherwise, full tables could leave no room to block a user. */

@@ -54,7 +54,7 @@ def query_status(module):
 
 
 def query_settled_status(module):
-    """A node that has just been restored or recovered listens to its seeds before it serves."""
+    """A node that has just been recovered listens to its seeds before it serves."""
     deadline = time.monotonic() + SOLE_VOTER_WAIT_SECONDS
     status = query_status(module)
     while status.get("voters") == 1 and not status["serving"] and time.monotonic() < deadline:

@@ -5,5 +5,5 @@
     files: "{{ erlmcp_balancer_files }}"
     port: "{{ erlmcp_public_port }}"
     nodes_serve: "{{ erlmcp_plan.serves_before_restarts }}"
-  # After a restore, clients must wait until the operator has repeated the lost changes.
+  # Hosts that await a restore have no node to send the request to.
   when: inventory_hostname not in erlmcp_plan.unreachable_hosts and not erlmcp_await_restore | bool

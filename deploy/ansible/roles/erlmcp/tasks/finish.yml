@@ -3,9 +3,9 @@
     msg: >-
       Copy the backups of all hosts to one, and run `sudo erlmcp-admin restore FILE` there, with
       `--packs DIRECTORY` for each host's backups. Do the same on the others, adding `--packs-only`.
-      Then run `sudo systemctl start erlmcp` on all, and
-      `sudo erlmcp-admin key reinstate`. Repeat any later blocks, and then run the playbook without
-      erlmcp_await_restore, which lets clients in (doc/operations/backups.md).
+      Then run `sudo systemctl start erlmcp` on all, and the playbook without erlmcp_await_restore.
+      Repeat any later blocks, and finally let clients in with `sudo erlmcp-admin key reinstate`
+      (doc/operations/backups.md).
   run_once: true
   when: erlmcp_await_restore | bool
 
