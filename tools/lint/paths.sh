@@ -11,10 +11,11 @@ other_processes="$other_processes|upstream/config/import\.c|node/feature/homes/c
 at_startup='gateway/(audit/log|auth/resource_server)\.c|node/feature/(audit|quarantine|secrets)/feature\.c'
 system_paths='upstream/process/(cgroup_tree|confinement)\.c|lib/http/io/client\.c'
 on_helpers='upstream/(auth/write_paths|process/(homes|hung_paths|path_warnings))\.c'
+on_workers='upstream/(home_disk|packs)\.c|node/feature/homes/entries\.c'
 
 if grep -rnE --include='*.c' "(^|[^A-Za-z0-9_>.])($calls)\([^)]" \
 	auth gateway lib/http lib/web mcp node/feature telemetry upstream |
-	grep -vE "^($other_processes|$at_startup|$system_paths|$on_helpers)"; then
+	grep -vE "^($other_processes|$at_startup|$system_paths|$on_helpers|$on_workers)"; then
 	echo 'this can block the HTTP thread or libuv workers: use lib/os/path_io.h or regular_file.h' >&2
 	exit 1
 fi

@@ -9,6 +9,7 @@
 #include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/os/clock.h"
+#include "lib/os/text_file.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
 #include "node/cli/status.h"
@@ -378,23 +379,22 @@ static int user_show_command(struct cli *c)
  * between the last two. Returns for how long a backup is kept, or 0 if that is unknown. */
 static double find_retention_ms(struct cli *c)
 {
+	enum { STAMP_BYTES_MAX = 4096 };
 	char path[PATH_MAX];
-	char line[64] = "";
+	AUTO_BUF stamp = buf_with_limit(STAMP_BYTES_MAX);
+	enum status st = ST_NOT_FOUND;
+	const char *cause;
 	char *rest;
-	FILE *stamp = NULL;
 	double kept;
 
 	if (cli_load_config(c, CLI_LOAD_CONNECT) == CLI_OK) {
 		(void)snprintf(path, sizeof path, "%s/last-backup", c->config.values.data_dir);
-		stamp = fopen(path, "re");
+		st = text_file_read(path, &stamp, &cause);
 	}
 	config_close(&c->config);
-	if (stamp == NULL)
+	if (st != ST_OK || buf_text(&stamp) == NULL)
 		return 0;
-	if (fgets(line, sizeof line, stamp) == NULL)
-		line[0] = '\0';
-	(void)fclose(stamp);
-	kept = (double)strtol(line, &rest, 10);
+	kept = (double)strtol(buf_text(&stamp), &rest, 10);
 	return kept * (double)strtol(rest, NULL, 10) * 1000;
 }
 

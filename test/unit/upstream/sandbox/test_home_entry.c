@@ -123,10 +123,10 @@ static int64_t rank_old_home(off_t bytes, time_t written_s)
 	assert_int_equal(truncate(HOME "/notes", bytes), 0);
 	make_file(HOME "/notes", written_s);
 	assert_int_equal(find_rank(), -written_s * 1000);
-	assert_int_equal(home_entry_rank_by_size(ENTRY), 0);
+	assert_int_equal(home_entry_rank_by_size(ENTRY, false), 0);
 	rank = find_rank();
 	assert_int_equal(truncate(HOME "/notes", 77), 0);
-	assert_int_equal(home_entry_rank_by_size(ENTRY), 0);
+	assert_int_equal(home_entry_rank_by_size(ENTRY, false), 0);
 	assert_int_equal(find_rank(), rank);
 	remove_entry();
 	return rank;
@@ -157,11 +157,11 @@ TEST(chosen_old_home_keeps_its_rank)
 	make_file(HOME "/notes", 3000);
 	assert_int_equal(find_rank(), -3000000);
 	assert_int_equal(home_fact_create("homes/" HOME_CLAIMS_DIRECTORY, "id", "0 -3000000 a"), 0);
-	assert_int_equal(home_entry_rank_by_size(ENTRY), 0);
+	assert_int_equal(home_entry_rank_by_size(ENTRY, false), 0);
 	assert_int_equal(find_rank(), -3000000);
 	assert_int_equal(home_fact_replace("homes/" HOME_CLAIMS_DIRECTORY, "id", NULL), 0);
 	assert_int_equal(home_fact_create(ENTRY, HOME_FACT_REMOVAL, "0"), 0);
-	assert_int_equal(home_entry_rank_by_size(ENTRY), 0);
+	assert_int_equal(home_entry_rank_by_size(ENTRY, false), 0);
 	assert_int_equal(find_rank(), -3000000);
 	remove_entry();
 }
