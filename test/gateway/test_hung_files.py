@@ -17,7 +17,7 @@ from diagnostics import alarms
 from gateway import SERVER, Gateway, python, rewrite
 from http_upstream import HttpUpstream, make_certificate
 from lab import wait_until
-from sandbox_cluster import DEBIAN_12_ABI, KERNEL_ABI
+from sandbox_cluster import DEBIAN_12_ABI, KERNEL_ABI, hostile, sandboxed
 
 CLONE_NEWNS = 0x20000
 MNT_DETACH = 2
@@ -179,6 +179,16 @@ def test_sandbox_grant(mount, names):
             remember(team.User(node, "bob").initialize(), "a")  # may get a spare
             assert_sandbox_refused(alice, "a", error)
         wait_working(alice, "a")
+
+
+def test_backup_directory(mount):
+    """a server without grants starts although BACKUP_DIRECTORY has hung since before the node"""
+    with sandboxed(lambda top: {"a": hostile(top)}) as lab, hung(mount):
+        # LeakSanitizer would wait for the thread that hangs.
+        lab.settings.update(BACKUP_DIRECTORY=f"{mount}/backups", LSAN_OPTIONS="detect_leaks=0")
+        alice = team.User(lab.serve("a").nodes[0], "alice").initialize()
+        response = alice.request("tools/call", name="a_run", arguments={"code": "result = 1"})
+        assert response["result"]["content"][0]["text"] == "ok 1"
 
 
 def test_settings_file(mount):

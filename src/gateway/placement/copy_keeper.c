@@ -15,6 +15,7 @@
 #include "lib/base/backoff.h"
 #include "lib/base/fnv.h"
 #include "lib/base/peer_table.h"
+#include "lib/base/text.h"
 #include "upstream/home_processes.h"
 
 enum {
@@ -384,8 +385,8 @@ static const struct home_member *choose_holder(const struct home *home, struct h
 	size_t n;
 	const struct home_member *members = home_table_members(keeper->table, &n);
 	const struct home_member *holder = find_holder(home, home->copy.place, has_changes);
-	const uint32_t hash =
-	    fnv32_text(fnv32_text(FNV32_BASIS, home->name.owner), home->name.server);
+	/* A home from 0.10.0 keeps its member when its server becomes known. */
+	const uint32_t hash = fnv32_text(FNV32_BASIS, home->name.owner);
 
 	if (holder == NULL)
 		holder = find_holder(home, recorded, has_changes);
@@ -920,15 +921,18 @@ static void on_orphan_unpacked(void *arg, const struct pack_result *result)
 }
 
 /* The entry gets a new rank. With its former one, it could pass for an original that it has become
- * since this pack was made. */
+ * since this pack was made. Its name must therefore show if the table withholds it by that rank. */
 static void adopt(struct home *home, const struct pack_info *orphan)
 {
+	const bool is_withheld =
+	    text_starts_with(orphan->entry, HOME_WITHHELD_PREFIX) ||
+	    home_table_withholds(home->keeper->table, orphan->owner, orphan->rank);
+	const char *prefix = is_withheld ? HOME_WITHHELD_PREFIX : HOME_SET_ASIDE_PREFIX;
 	char entry[HOME_ENTRY_ID_SIZE];
 
 	if (home->keeper->is_adopting)
 		return;
-	memcpy(entry, orphan->source, sizeof entry);
-	memcpy(entry, HOME_SET_ASIDE_PREFIX, sizeof HOME_SET_ASIDE_PREFIX - 1);
+	(void)snprintf(entry, sizeof entry, "%s%.12s", prefix, orphan->source + strlen(prefix));
 	home->keeper->is_adopting = true;
 	begin_step(home);
 	pack_store_unpack(home->keeper->store, orphan->name, entry, on_orphan_unpacked, home);

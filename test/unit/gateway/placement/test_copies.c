@@ -69,6 +69,7 @@ static struct {
 	struct home_row row; /* its revision is 0 if there is none */
 	uint64_t changes;
 	uint64_t deleted_generation;
+	bool has_lost_removal;
 	struct queue events;
 	struct pack_info made[256]; /* all packs, as their files describe them */
 	size_t n_made;
@@ -83,8 +84,7 @@ static struct {
 
 static struct node *node_of(const void *object)
 {
-	return &world.nodes[((const char *)object - (const char *)world.nodes) /
-	                    (ptrdiff_t)sizeof(struct node)];
+	return &world.nodes[((uintptr_t)object - (uintptr_t)world.nodes) / sizeof(struct node)];
 }
 
 static struct node *find_process(uint64_t process)
@@ -254,6 +254,11 @@ bool home_table_covers_pack(const struct home_table *, const struct home_name *,
 bool home_table_covers_entry(const struct home_table *, const struct home_name *, int64_t)
 {
 	return world.deleted_generation != 0;
+}
+
+bool home_table_withholds(const struct home_table *, const char *, int64_t)
+{
+	return world.has_lost_removal;
 }
 
 static enum status commit(struct home_row row)
@@ -1153,6 +1158,19 @@ TEST(the_copy_of_a_stand_in_is_unpacked_only_once_its_disk_is_gone)
 	run(5);
 	assert_string_equal(heir->unpacked, HOME_SET_ASIDE_PREFIX "000000000001");
 	assert_int_equal(heir->n_packs, 0);
+}
+
+TEST(the_copy_of_a_former_holders_home_stays_withheld)
+{
+	struct node *heir;
+
+	make_stand_in();
+	run(15);
+	heir = stray_holder();
+	world.has_lost_removal = true;
+	lose_first_disk();
+	run(5);
+	assert_string_equal(heir->unpacked, HOME_WITHHELD_PREFIX "000000000001");
 }
 
 TEST(a_stand_in_is_stopped_and_its_last_change_handed_over)
