@@ -2,7 +2,6 @@
 
 import contextlib
 import hashlib
-import itertools
 import json
 import os
 import pathlib
@@ -294,19 +293,21 @@ def test_first_write_cannot_be_recorded(three):
 
 
 def test_table_replaces_the_search(three):
-    """once all members have reported, they are no longer asked about a new user's files"""
-    first, second, _ = three.nodes
-    numbers = itertools.count()
+    """once all members have reported, they are no longer asked about a home without a row"""
+    first = three.nodes[0]
+    ivy = team.User(first, "ivy").initialize()
+    entry = pathlib.Path(run(ivy, "result = os.getcwd()").removeprefix("ok ")).parent
+    claim = entry.parent / ".claims" / entry.name
+    claim.parent.mkdir(exist_ok=True)
 
-    def leaves_no_claim():
-        user = team.User(first, f"newcomer{next(numbers)}").initialize()
-        save(user, "of a newcomer")
-        text = run(visit(user, second), "result = os.getcwd()")
-        entry = pathlib.Path(text.removeprefix("ok ")).parent
-        assert (entry / "home/notes").exists()
-        return not (entry.parent / ".claims" / entry.name).is_symlink()
+    def keeps_a_wrong_claim():
+        """A search would delete it."""
+        claim.unlink(missing_ok=True)
+        claim.symlink_to(f"0 1 {first.name}")
+        assert run(visit(ivy, first), LOAD) == "ok none"
+        return claim.is_symlink()
 
-    wait_until(leaves_no_claim, WAIT_TIMEOUT_S, "no search")
+    wait_until(keeps_a_wrong_claim, WAIT_TIMEOUT_S, "no search")
 
 
 def test_node_with_the_files_is_down(three):
@@ -650,7 +651,9 @@ def test_removal_after_the_clock_was_set_back():
         (node,) = lab.serve("a", "u").nodes
         team.User(node, "kim")
         save(replace_holder(node, "kim"), "of the second kim")
+        node.stop(drain=False)
         clock.write_text("-600", encoding="ascii")
+        lab.serve("a", "u")
         assert run(replace_holder(node, "kim"), LOAD) == "ok none"
         wait_until(lambda: not notes(node), WAIT_TIMEOUT_S, "the deletion")
 
