@@ -139,7 +139,7 @@ def populate(lab):
 def check_populated(lab, users):
     for user, node in zip(users, lab.nodes):
         assert "restored" in wait_for_notes(visit(user, lab.nodes[-1]), f"of {user.name}")
-        wait_for_notes(visit(user, node), f"shared on {user.name}", "s")
+        assert "restored" in wait_for_notes(visit(user, node), f"shared on {user.name}", "s")
     wait_for_notes(visit(users[0], lab.nodes[0]), "of the cluster", "c")
 
 

@@ -19,9 +19,6 @@
 
 #include "gateway/placement/home_row.h"
 
-/* How long results repeat what has happened to a home, after the first has said it. */
-enum { HOME_HISTORY_MS = 24 * 3600 * 1000 };
-
 /* What a node knows about one home. */
 struct home_facts {
 	struct home_place self;

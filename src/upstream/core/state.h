@@ -156,7 +156,7 @@ struct upstream {
 	int64_t placed_at_ms;   /* if placed_here: when it became the owner */
 	pid_t exiting_pid;      /* process of the last detached cluster-wide instance, or 0 */
 	json_t *move_reminders; /* see state_loss_record_move(); owned; NULL unless just moved */
-	struct home_notes home_notes; /* of the cluster-wide instance */
+	struct home_notes home_notes; /* of a "shared" or "cluster" server */
 
 	/* The parts; owned. */
 	struct upstream_config *config; /* a reload changes its contents, but not its address */

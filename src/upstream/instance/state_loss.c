@@ -63,7 +63,9 @@ static bool is_cluster_wide(const struct upstream *up)
 
 static const struct home_notes *notes_of(const struct instance *inst)
 {
-	return is_cluster_wide(inst->upstream) ? &inst->upstream->home_notes : &inst->home_notes;
+	const struct upstream *up = inst->upstream;
+
+	return upstream_config_is_shared(up->config) ? &up->home_notes : &inst->home_notes;
 }
 
 /* A cluster-wide instance tells each of its users, so what it says does not change with a note. */

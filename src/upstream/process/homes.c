@@ -15,6 +15,7 @@
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/process/disk_quota.h"
+#include "upstream/sandbox/pack_scan.h"
 
 /* --- Operations on helper threads ------------------------------------------------------------ */
 
@@ -93,6 +94,22 @@ static int create_fact(const char *request, int option, struct buf *b)
 	(void)option;
 	(void)b;
 	return home_fact_create(entry, name, value);
+}
+
+/* The result is the HOME_FACT_PACKED, a space and the time of its creation, or else empty. */
+static int read_restore(const char *request, int option, struct buf *b)
+{
+	char value[HOME_FACT_SIZE];
+	char entry[PATH_MAX];
+	char path[PATH_MAX + sizeof HOME_FACT_PACKED];
+	struct stat fact;
+
+	(void)option;
+	(void)split_request(request, entry);
+	(void)snprintf(path, sizeof path, "%s/" HOME_FACT_PACKED, entry);
+	if (home_fact_read(entry, HOME_FACT_PACKED, value) == 0 && lstat(path, &fact) == 0)
+		buf_printf(b, "%s %" PRId64, value, (int64_t)fact.st_mtime * 1000);
+	return 0;
 }
 
 /* A missing claim is empty. */
@@ -298,6 +315,19 @@ int homes_find_rank(struct homes *homes, const struct upstream *up, const char *
 		add_name(homes, up, principal, HOME_FACT_SERVER, up->config->name);
 		add_name(homes, up, principal, HOME_FACT_USER, homes_name_of(principal));
 	}
+	return error;
+}
+
+int homes_find_restore(struct homes *homes, const struct upstream *up, int64_t *ret_packed_ms,
+                       int64_t *ret_restored_ms)
+{
+	char value[HOME_FACT_SIZE];
+	const int error =
+	    run_for_principal(homes, up, "", (struct operation){read_restore, "", ""}, value);
+	char *end;
+
+	*ret_packed_ms = strtoll(value, &end, 10);
+	*ret_restored_ms = strtoll(end, NULL, 10);
 	return error;
 }
 

@@ -65,6 +65,11 @@ CHECKED int homes_find_id(struct homes *homes, const struct upstream *up, const 
 CHECKED int homes_find_rank(struct homes *homes, const struct upstream *up, const char *principal,
                             int64_t *ret);
 
+/* Store the Unix times at which the home of a "shared" server was packed and restored, or 0 if it
+ * does not come from a pack. Returns 0 or an errno value. */
+CHECKED int homes_find_restore(struct homes *homes, const struct upstream *up,
+                               int64_t *ret_packed_ms, int64_t *ret_restored_ms);
+
 /* Read the claim that this node has stored for the principal and upstream, which is zero if there
  * is none. Returns 0 or an errno value. */
 CHECKED int homes_read_claim(struct homes *homes, const struct upstream *up, const char *principal,

@@ -4,6 +4,9 @@
 
 #include <stdint.h>
 
+/* How long results repeat what has happened to a home. */
+enum { HOME_HISTORY_MS = 24 * 3600 * 1000 };
+
 /* Where the files are. */
 enum home_presence {
 	HOME_NOWHERE, /* no node is known to have any */
@@ -47,7 +50,8 @@ static inline bool home_status_has_same_history(const struct home_status *a,
 struct home_notes {
 	struct home_status status;
 	int64_t presence_ms; /* Unix time at which the presence last changed, or 0 */
-	bool is_told;        /* a result has carried this history */
+	int64_t until_ms; /* "shared": Unix time at which its history ends, or 0 if it is unread */
+	bool is_told;     /* a result has carried this history */
 };
 
 #endif

@@ -13,6 +13,8 @@
 
 /* A fact of an entry that was made from a pack: its pack_scan.files_print at that time. */
 #define HOME_FACT_UNPACKED "unpacked"
+/* Another: the time_ms of that pack. */
+#define HOME_FACT_PACKED "packed"
 
 enum {
 	PACK_DEPTH_MAX = 128, /* nested directories */

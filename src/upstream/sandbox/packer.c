@@ -429,6 +429,7 @@ static void unpack(struct ruleset *r, const char *homes, const struct packer_ord
 		fail(EIO, "tar has failed");
 	scan_home(draft, &scan);
 	create_fact(draft, HOME_FACT_UNPACKED, launcher_format("%" PRIu64, scan.files_print));
+	create_fact(draft, HOME_FACT_PACKED, launcher_format("%" PRId64, info->time_ms));
 	check(pack_sync_directory(draft), "sync the home");
 	wait_for_next_tick(&scan);
 	put_in_place(draft, entry);
