@@ -152,6 +152,7 @@ def test_remove():
             "user": alice.name,
             "blocked": True,
             "groups": [],
+            "homes": [],
             **dict.fromkeys(SECTIONS, []),
         }
         assert counts in lab.wait_record(tool="erlmcp_auth:remove_user")["detail"]

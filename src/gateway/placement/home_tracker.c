@@ -486,10 +486,12 @@ static void start_scan(struct home_trackers *trackers)
 {
 	struct home_job job = {.type = HOME_JOB_SCAN, .done = on_scanned, .arg = trackers};
 
-	if (trackers->is_scanning || trackers->disk == NULL || queue_empty(&trackers->unscanned))
+	if (trackers->is_scanning || trackers->disk == NULL)
 		return;
 	QUEUE_EACH (struct home_tracker, tracker, &trackers->unscanned, scan_link)
 		tracker->scan_index = job.n_entries++;
+	if (job.n_entries == 0)
+		return;
 	job.entries = xcalloc(job.n_entries, sizeof *job.entries);
 	QUEUE_EACH (struct home_tracker, tracker, &trackers->unscanned, scan_link)
 		memcpy(job.entries[tracker->scan_index].id, tracker->use.id,
