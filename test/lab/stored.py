@@ -39,11 +39,14 @@ def first_home_name(homes, upstream, principal):
 
 
 def table_names(tree):
-    """Return the tables that a source tree declares. Metrics have only those that a node has used."""
+    """Return the tables that a source tree declares. Metrics have only those that a node has used.
+
+    No set can have `restored`, whose only row exists while the cluster refuses all clients.
+    """
     declarations = pathlib.Path(tree, "src/replication/table/list.h").read_text("utf-8")
     names = set(re.findall(r"^\tX\((\w+),", declarations, re.MULTILINE))
     assert "api_keys" in names
-    return names
+    return names - {"restored"}
 
 
 class StoredCluster(SignInCluster):

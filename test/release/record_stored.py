@@ -135,6 +135,24 @@ def record_removal(lab):
     return key
 
 
+def record_cleared_home(lab):
+    """Delete a home that has a row, so that the deletion is recorded."""
+    save_note(lab.member, create_key(lab, "hugo"), "to be cleared")
+    home = wait_until(
+        lambda: next((home for home in lab.notebooks("hugo") if "original_node" in home), None),
+        WAIT_TIMEOUT_S,
+        "the home has a row",
+    )
+    lab.admin("user", "block", "hugo")
+    wait_until(
+        lambda: lab.node(home["node"]).admin("home", "clear", home["id"], code=None).returncode
+        == 0,
+        WAIT_TIMEOUT_S,
+        "the home is no longer in use",
+    )
+    wait_until(lambda: not lab.notebooks("hugo"), WAIT_TIMEOUT_S, "the home is deleted")
+
+
 def record_shared_secret(lab):
     """Add a server whose token the cluster stores, and return that token."""
     token = "of-everyone"
@@ -187,6 +205,8 @@ def fill_every_table(lab, contents, tree):
         assert team.User(lab.member, "kim", key).send_hello().status == 200
     contents["shared_secret"] = record_shared_secret(lab)
     contents["keys"][record_removal(lab)] = 401
+    if "home_deletions" in table_names(tree):
+        record_cleared_home(lab)
     contents["revoked_at_mail"] = record_revocation(lab, fill(lab, contents))
     rules = pathlib.Path(lab.directory, "rules.json")
     rules.write_text(json.dumps(RULES))
