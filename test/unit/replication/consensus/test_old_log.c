@@ -43,6 +43,15 @@ TEST(member_of_an_old_cluster_is_refused)
 	rc_close(&rc);
 }
 
+TEST(version_at_the_end_of_the_log_is_known_at_once)
+{
+	start_at_first_version();
+	commit_version(STATE_VERSION_0_12);
+	assert_int_equal(restart(0), ST_OK);
+	assert_int_equal(consensus_loaded_state_version(rc.nodes[0].consensus), STATE_VERSION_0_12);
+	rc_close(&rc);
+}
+
 TEST(new_member_resumes_copying_a_log_that_began_too_old)
 {
 	const struct rc_node *joiner;
