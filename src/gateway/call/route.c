@@ -195,9 +195,9 @@ static void forward_request(struct gateway_call *call)
 		prepare_attempt(call);
 	if (!forward_send_request(call))
 		gateway_call_retry_later(call);
-	if (call->replication == CALL_LOCAL && call->forward.declined == 0)
+	if (call->replication == CALL_LOCAL)
 		gateway_call_start_timer(call);
-	else
+	if (call->replication != CALL_LOCAL || call->forward.declined > 0)
 		gateway_call_follow_journal(call);
 }
 
