@@ -160,7 +160,9 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 		write_ahead_cancel(call->audit.entry);
 		call->audit.entry = NULL;
 	}
-	if (next != CALL_FOLLOWING)
+	if (next == CALL_FOLLOWING)
+		call->forward.declined = 0;
+	else
 		forward_detach(call);
 	if (!gateway_call_is_executor(call))
 		relay_signal(call, FORWARD_GONE);

@@ -89,7 +89,8 @@ struct call_forward {
 	uint64_t relay;       /* ID of the open relay from target, or 0 if there is none */
 	uint32_t claims;      /* journal.claims when target was asked */
 	bool fetch;           /* target was asked for a result that the journal refers to */
-	unsigned declined;    /* consecutive requests that were answered with FORWARD_GONE */
+	uint64_t epoch;       /* of the placement under which the last request was sent */
+	unsigned declined;    /* consecutive such requests that were answered with FORWARD_GONE */
 	int64_t declined_us;  /* when the first of them was */
 	bool orphaned;        /* the owner that the journal names does not have the call */
 	unsigned lost_owners; /* owners that failed before the call had a journal */

@@ -423,7 +423,8 @@ static void fail_status_queries(struct gateway_call *call, enum abort_reason rea
 
 static void on_owner_lost(struct gateway_call *call, uint64_t process, enum forward_failure failure)
 {
-	const struct failed_owner failed = {process, failure == FORWARD_TARGET_UNREACHABLE};
+	const struct failed_owner failed = {.process = process,
+	                                    .unreachable = failure == FORWARD_TARGET_UNREACHABLE};
 
 	if (call->state == CALL_FORWARDED) {
 		forward_retry(call, failure);

@@ -193,6 +193,9 @@ static void forward_request(struct gateway_call *call)
 	gateway_call_enter(call, CALL_FORWARDED);
 	if (call->replication == CALL_LOCAL)
 		prepare_attempt(call);
+	if (call->forward.epoch != call->owner.epoch)
+		call->forward.declined = 0;
+	call->forward.epoch = call->owner.epoch;
 	if (!forward_send_request(call))
 		gateway_call_retry_later(call);
 	if (call->replication == CALL_LOCAL)
@@ -263,7 +266,8 @@ static void on_owner_found(struct placement_lookup *p, uint64_t process, enum st
 
 	gateway_call_ref(call);
 	call->owner = (struct placement_owner){process, p->epoch};
-	if (process != 0)
+	/* After a failed lookup, it would be outdated that the owner was unreachable. */
+	if (process != 0 || (call->failed_owner.unreachable && gateway_call_is_cluster_wide(call)))
 		call->failed_owner.process = 0;
 	if (process == 0 && call->replication == CALL_LOCAL && st == ST_NOT_FOUND) {
 		gateway_call_end_without_session(call);
@@ -334,8 +338,10 @@ static bool has_declined_too_long(const struct gateway_call *call)
 void forward_retry(struct gateway_call *call, enum forward_failure failure)
 {
 	if (failure != FORWARD_TARGET_DECLINED || has_declined_too_long(call)) {
-		call->failed_owner = (struct failed_owner){call->forward.target,
-		                                           failure == FORWARD_TARGET_UNREACHABLE};
+		call->failed_owner =
+		    (struct failed_owner){.process = call->forward.target,
+		                          .unreachable = failure == FORWARD_TARGET_UNREACHABLE,
+		                          .epoch = call->forward.epoch};
 		call->forward.declined = 0;
 		call->forward.lost_owners++;
 		call->second_attempt = call->second_attempt || call->is_slow;
