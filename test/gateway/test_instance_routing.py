@@ -54,6 +54,16 @@ def test_all_nodes_route_to_one_instance(lab):
             assert client.texts(node, "greet") == ["Hello, Ada"]
     assert two.texts(2, "remember", word="y") == ["x y"]
 
+    def forwarded(node, method, **params):
+        with one.request(node, method, **params) as response:
+            one.listen(node, response)
+            return response.getheader("Erlmcp-Forwarded")
+
+    for call in {"name": "remember", "arguments": {"word": "f"}}, {"name": "greet"}:
+        answers = [forwarded(node, "tools/call", **call) for node in range(3)]
+        assert sorted(answers) == ["no", "yes", "yes"], call
+    assert forwarded(0, "tools/list") is None
+
 
 def test_older_versions_resume(lab):
     """before 2025-11-25, every event of a call has an ID and a message, and another node resumes the stream"""

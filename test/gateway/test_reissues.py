@@ -708,7 +708,7 @@ def test_load_balancer_resends_write_with_progress(lab, user, name):
     """short writes that report progress return their results when their entry node is killed"""
     calls, requests = [Call(user) for _ in range(CALLS_MAX)], []
     user.open_connection = lambda: lab.connect("127.0.0.1", balancers.BALANCER_PORT)
-    with balancers.balanced(lab, name, edit=balancers.patient):
+    with balancers.balanced(lab, name, edit=balancers.patient_round_robin):
         for call in calls:  # one at a time, so that each node gets its share
             requests.append(call.send(None, has_key=False))
             call.wait_runs(1)

@@ -112,6 +112,7 @@ def chart_configuration():
         r'"erlmcp-([0-2])\.\S+"', lambda match: f"172.28.0.1{int(match[1]) + 1}:8080", text
     )
     text = re.sub(r".*(MEMBERS_DOMAIN|DIRECT_SERVICE).*\n", "", text)
+    text = text.replace("sub(txn.in_rotation) le 1", "sub(txn.in_rotation) le 0")  # no Service
     return re.sub(r'"\$\{ANY_ADDRESS\}(:\d+)"', r"\1", text)
 
 
@@ -149,6 +150,11 @@ def patient(text):
         r"\1 60s",
         text,
     )
+
+
+def patient_round_robin(text):
+    """Like patient(), and keep calls from going straight to their owner."""
+    return re.sub(r".*stick match.*\n", "", patient(text))
 
 
 def begin_stop():

@@ -37,6 +37,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_response(status)
         if not dispatched:
             self.send_header("Erlmcp-Dispatched", "no")
+        if owner := self.server.scene.owner:
+            self.send_header("Erlmcp-Forwarded", "no" if owner is self.server else "yes")
         if "Authorization" in self.headers:
             self.send_header("Erlmcp-Echo", self.headers["Authorization"])
         self.send_header("Content-Length", len(text))
@@ -47,12 +49,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.rfile.read()
 
     def do_GET(self):
-        self.respond(200, self.server.scene.health)
+        self.respond(404 if self.server.is_draining else 200, self.server.scene.health)
 
     def do_POST(self):
         scene = self.server.scene
         body = self.rfile.read(int(self.headers["Content-Length"]))
         scene.marks.append(",".join(self.headers.get_all(MARK, [])))
+        scene.hosts.append(self.server.host)
         scene.copies.add((self.headers["Idempotency-Key"], body))
         step = self.server.always or scene.steps[min(len(scene.marks), len(scene.steps)) - 1]
         if step == HOLD:
@@ -66,6 +69,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Node(http.server.ThreadingHTTPServer):
     request_queue_size = 128
     always = None  # a step that overrides the script
+    is_draining = False
 
     def __init__(self, scene, host):
         super().__init__((scene.fabric.address(host), PORT), Handler)
@@ -99,12 +103,13 @@ class Scene:
     def __init__(self, name, directory, health):
         self.name, self.directory = name, directory
         self.health = health
+        self.owner = None  # the node that has every client's instance
         self.released = threading.Event()
         self.expect()
         self.nodes = [Node(self, host) for host in (1, 2, 3)]
 
     def expect(self, *steps):
-        self.steps, self.marks, self.copies = steps, [], set()
+        self.steps, self.marks, self.hosts, self.copies = steps, [], [], set()
 
     def connect(self, source="127.0.0.1"):
         address = ("::1" if ":" in source else "127.0.0.1", balancers.BALANCER_PORT)
@@ -361,6 +366,59 @@ def test_reload(lab, name):
         assert scene.marks == ["first"]
 
 
+def entry_hosts(scene, headers):
+    """Return the hosts that receive three more requests, which is one round without stickiness."""
+    hosts = set()
+    for _ in range(3):
+        assert scene.post(200, headers=headers) == (200, REASON)
+        hosts.update(scene.hosts)
+    return hosts
+
+
+@pytest.mark.parametrize("name", HAPROXY)
+def test_owner_is_learned(lab, name):
+    """a client's first attempts follow its instance, and all other requests are spread"""
+    session = {"Mcp-Session-Id": "one"}
+    sessionless = {"Authorization": "Bearer two", "Mcp-Method": "tools/call"}
+    with behind(lab, name) as scene:
+        for headers in session, sessionless:
+            scene.owner = None
+            assert entry_hosts(scene, headers) == {1, 2, 3}
+            for scene.owner in scene.nodes[:2]:
+                for _ in range(2):
+                    entry_hosts(scene, headers)
+                assert entry_hosts(scene, headers) == {scene.owner.host}
+        for headers in (
+            session | {MARK: "again"},
+            session | KEY,
+            sessionless | {"Mcp-Method": "subscriptions/listen"},
+            {},
+        ):
+            assert entry_hosts(scene, headers) == {1, 2, 3}, headers
+
+        for _ in range(2):
+            entry_hosts(scene, session)
+        scene.owner.kill()
+        assert entry_hosts(scene, session) == {1, 3}
+
+
+@pytest.mark.parametrize("name", ["haproxy", "chart"])
+def test_draining_owner_is_avoided(lab, name):
+    """a draining node gets no requests, although it still has the client's instance"""
+    session = {"Mcp-Session-Id": "one"}
+
+    def with_checks(text):
+        return re.sub(
+            r"check inter 60s(.*) fall \d", r"check inter 1s\1 fall 60", balancers.patient(text)
+        )
+
+    with behind(lab, name, edit=with_checks) as scene:
+        scene.owner = scene.nodes[1]
+        wait_until(lambda: entry_hosts(scene, session) == {2}, WAIT_TIMEOUT_S, "it is sticky")
+        scene.owner.is_draining = True
+        wait_until(lambda: entry_hosts(scene, session) == {1, 3}, WAIT_TIMEOUT_S, "it is avoided")
+
+
 def with_few_connections(text):
     """Scale the limit on clients down to 20, and its thresholds in proportion."""
     frontend = re.search(r"(?s)\nfrontend mcp\n.*?\nbackend ", text)[0]
@@ -483,6 +541,7 @@ def test_haproxy_configurations_agree():
     chart = re.sub(
         r"(?m)^(resolvers cluster|frontend probes)\n(  .*\n)+", "", balancers.render_chart()
     )
+    chart = chart.replace("sub(txn.in_rotation) le 1", "sub(txn.in_rotation) le 0")
     local = (
         r'bind [:"]|server \S+ \S+:8080|default-server (check|resolvers)|maxconn|nbthread|'
         r"timeout (connect|check|http-keep-alive)|option (http-server-close|idle-close-on-response)|"

@@ -23,12 +23,29 @@ struct input_source request_source(const struct mcp_request *request)
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
-const struct http_field request_default_headers[] = {
+/* CORS and proxy headers of all MCP responses. */
+static const struct http_field default_headers[] = {
     {"Access-Control-Allow-Origin", "*"}, /* Origin is validated separately */
     {"Access-Control-Expose-Headers", "Mcp-Session-Id, X-Request-Id, Retry-After"},
     {"X-Accel-Buffering", "no"}, /* stop nginx from buffering SSE events */
     {NULL, NULL},
 };
+
+enum { FIELDS_MAX = REQUEST_EXTRA_FIELDS_MAX + 1 + ARRAY_LEN(default_headers) };
+
+/* Fill ret with the headers of a response. extra is as for request_send_json(). */
+static void collect_headers(const struct mcp_request *request, const struct http_field *extra,
+                            struct http_field ret[static FIELDS_MAX])
+{
+	size_t n = 0;
+
+	for (; extra != NULL && n < REQUEST_EXTRA_FIELDS_MAX && extra[n].name != NULL; n++)
+		ret[n] = extra[n];
+	if (request->owner != REQUEST_OWNER_NONE)
+		ret[n++] = (struct http_field){"Erlmcp-Forwarded",
+		                               request->owner == REQUEST_OWNER_HERE ? "no" : "yes"};
+	memcpy(ret + n, default_headers, sizeof default_headers);
+}
 
 void request_close_sink(struct mcp_request *request, unsigned http_status)
 {
@@ -50,7 +67,7 @@ static bool respond_to_restart(struct mcp_request *request, const struct http_re
 		frontend_respond(request->gateway->frontend, request->client.connection,
 		                 &(struct http_response){.code = 200,
 		                                         .content_type = "text/event-stream",
-		                                         .headers = request_default_headers,
+		                                         .headers = default_headers,
 		                                         .body = event.base,
 		                                         .len = event.len});
 	return converted;
@@ -75,21 +92,14 @@ void request_respond(struct mcp_request *request, struct http_response *http)
 void request_send_json(struct mcp_request *request, unsigned http_status,
                        const struct http_field *extra, struct bytes_view body)
 {
-	struct http_field fields[REQUEST_EXTRA_FIELDS_MAX + ARRAY_LEN(request_default_headers)];
+	struct http_field fields[FIELDS_MAX];
 	struct http_response http = {.code = http_status,
 	                             .content_type = body.len > 0 ? "application/json" : NULL,
-	                             .headers = request_default_headers,
+	                             .headers = fields,
 	                             .body = body.at,
 	                             .len = body.len};
 
-	if (extra != NULL) {
-		size_t n = 0;
-
-		for (; n < REQUEST_EXTRA_FIELDS_MAX && extra[n].name != NULL; n++)
-			fields[n] = extra[n];
-		memcpy(fields + n, request_default_headers, sizeof request_default_headers);
-		http.headers = fields;
-	}
+	collect_headers(request, extra, fields);
 	request_respond(request, &http);
 }
 
@@ -100,8 +110,10 @@ void request_send_status(struct mcp_request *request, unsigned http_status)
 
 void request_begin_stream(struct mcp_request *request)
 {
-	struct http_response head = {.code = 200, .headers = request_default_headers};
+	struct http_field fields[FIELDS_MAX];
+	struct http_response head = {.code = 200, .headers = fields};
 
+	collect_headers(request, NULL, fields);
 	if (request->sink == NULL)
 		frontend_begin_stream(request->gateway->frontend, request->client.connection,
 		                      &head);

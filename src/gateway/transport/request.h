@@ -60,6 +60,14 @@ enum request_phase {
 /* The reason in the audit record of a request that the access rules deny. */
 #define REQUEST_DENIED_REASON "no access rule grants it; see `erlmcp-admin can-i`"
 
+/* Where the instance for a request's call ran when the call began. The header Erlmcp-Forwarded
+ * reports it, so that a load balancer can send the client's next call there. */
+enum request_owner {
+	REQUEST_OWNER_NONE, /* not a call, or the client has no instance of its own for it yet */
+	REQUEST_OWNER_HERE,
+	REQUEST_OWNER_ELSEWHERE,
+};
+
 /* Why a request was denied. */
 enum request_denial {
 	DENIAL_NONE,
@@ -183,6 +191,7 @@ struct mcp_request {
 	struct cleanup *cleanup;
 	struct gateway *gateway;
 	enum request_phase phase;
+	enum request_owner owner;
 	bool running;         /* a phase is executing, so the finalizer must wait */
 	unsigned http_status; /* of the response; 0 until then, and if the client disconnected */
 	enum request_denial denial; /* set by the phase that denies the request */
@@ -318,9 +327,6 @@ static inline struct catalog_client request_catalog_client(const struct mcp_requ
 }
 
 /* --- Responses ------------------------------------------------------------------------------- */
-
-/* CORS and proxy headers added to MCP responses. The array ends with a NULL entry. */
-extern const struct http_field request_default_headers[];
 
 /* Send a complete HTTP response. A subrequest's sink receives only the body. Errors must go through
  * rejection.h instead of these functions. */
