@@ -145,9 +145,11 @@ bool core_rejects_requests(const struct core *c, enum status *ret_reason)
 	}
 	switch (cluster_state(c->cluster)) {
 	case CLUSTER_FENCED:
+		if (awaits_election(c))
+			return false;
 		/* a stalled disk cannot persist a new term */
 		*ret_reason = c->disk_stalled ? ST_DISK_STALLED : ST_FENCED;
-		return !awaits_election(c);
+		return true;
 	case CLUSTER_FORMING:
 		*ret_reason = ST_NO_LEADER;
 		return true;
