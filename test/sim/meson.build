@@ -57,8 +57,9 @@ foreach name : ['reissues']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan'), '--seeds', '6'], suite: kept_suite, timeout: 600)
 endforeach
 # Only some seeds have a call that is declined in two fences.
-test('kept cluster-owner-flaps', sim_exe, args: ['--plan', files('kept/cluster-owner-flaps.plan'), '--seeds', '8'],
-  suite: kept_suite, timeout: 240)
+foreach name : ['cluster-owner-flaps']
+  test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan'), '--seeds', '8'], suite: kept_suite, timeout: 240)
+endforeach
 test('kept grants', sim_exe, args: ['--plan', files('kept/grants.plan'), '--seeds', '2'], suite: kept_suite, timeout: 120)
 test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-restart.plan'), '--seeds', '2'],
   suite: kept_suite, timeout: 240)
