@@ -265,7 +265,7 @@ def test_restore(boxes, tmp_path):
     (tmp_path / "FILE").chmod(0o644)
     boxes.expect("docker compose down -v")
 
-    (commands,) = guides.blocks("operations/backups.md", "sh", "Restoring with Docker")
+    (commands,) = guides.blocks("operations/backups.md", "sh", "Restoring a backup")
     for command in commands.replace("$PWD", str(tmp_path)).splitlines():
         boxes.expect(command)
     boxes.wait_serving()

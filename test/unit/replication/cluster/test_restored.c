@@ -2,7 +2,7 @@
 #include "sim_cluster.h"
 #include "testing.h"
 
-enum { SETTLE_MS = 3000, DEFAULT_QUORUM_SIZE = 3 };
+enum { SETTLE_MS = 3000, REGROWTH_MS = 6000, DEFAULT_QUORUM_SIZE = 3 };
 
 static const char letters[] = "abcdefg";
 
@@ -45,7 +45,7 @@ static unsigned voter_count(struct sim *s)
 
 static void assert_nobody_serves(struct sim *s)
 {
-	for (int ms = 0; ms < 2 * SETTLE_MS; ms++) {
+	for (int ms = 0; ms < REGROWTH_MS; ms++) {
 		sim_run_ms(s, 1);
 		for (size_t i = 0; i < s->n; i++) {
 			if (s->nodes[i].running)
@@ -67,7 +67,7 @@ static void assert_serves_with_majority(struct sim *s, unsigned n_seeds)
 	}
 	started[n_seeds / 2] = letters[n_seeds / 2];
 	sim_start(s, &started[n_seeds / 2]);
-	sim_await(s, started, CLUSTER_SERVING, 2 * SETTLE_MS);
+	sim_await(s, started, CLUSTER_SERVING, REGROWTH_MS);
 	assert_int_equal(voter_count(s), n_seeds / 2 + 1);
 	sim_free(s);
 }
@@ -125,7 +125,7 @@ TEST(wait_outlasts_restarts_and_changes_of_leader)
 	assert_nobody_serves(s);
 	assert_int_not_equal(sim_leader(s), 0);
 	sim_start(s, "ad");
-	sim_await(s, "abcd", CLUSTER_SERVING, 2 * SETTLE_MS);
+	sim_await(s, "abcd", CLUSTER_SERVING, REGROWTH_MS);
 	sim_free(s);
 }
 
@@ -163,7 +163,7 @@ TEST(other_nodes_join_only_after_the_seeds)
 	assert_int_equal(sim_request_change(s, PLAN_JOIN, 'd', 0, &text), ST_REFUSED);
 	assert_non_null(strstr(text, "admits only its seeds"));
 	sim_start(s, "b");
-	sim_await(s, "abd", CLUSTER_SERVING, 2 * SETTLE_MS);
+	sim_await(s, "abd", CLUSTER_SERVING, REGROWTH_MS);
 	sim_free(s);
 }
 
@@ -173,7 +173,7 @@ TEST(majority_of_seeds_cannot_be_removed_again)
 	const char *text;
 
 	sim_start(s, "ab");
-	sim_await(s, "ab", CLUSTER_SERVING, 2 * SETTLE_MS);
+	sim_await(s, "ab", CLUSTER_SERVING, REGROWTH_MS);
 	sim_run_ms(s, SETTLE_MS);
 	assert_int_equal(sim_request_change(s, PLAN_LEAVE, 'b', 0, &text), ST_REFUSED);
 	sim_start(s, "c");
