@@ -19,21 +19,6 @@
 
 enum { PATHS_MAX = 256 /* in "read", and in "write" */ };
 
-json_t *upstream_absolute_path(const struct upstream_file *file, const char *path)
-{
-	const bool in_home = strncmp(path, "~/", 2) == 0 && getenv("HOME") != NULL;
-	json_t *value;
-	char *text;
-
-	if (path[0] == '/')
-		return json_string_nocheck(path);
-	text = xasprintf("%s/%s", in_home ? getenv("HOME") : file->workspace,
-	                 in_home ? path + 2 : path);
-	value = json_string_nocheck(text);
-	free(text);
-	return value;
-}
-
 /* --- The setting ------------------------------------------------------------------------------ */
 
 static void read_paths(struct upstream_config *config, const char *key, const json_t *list,

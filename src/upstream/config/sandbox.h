@@ -23,7 +23,5 @@ const char *upstream_client_key_setting(const json_t *entry);
 /* Return NULL if the credential file at path may be read again, or a static description of why
  * not. See write_paths_check(). */
 const char *upstream_check_reload(const struct upstream_set *set, const char *path);
-/* Return path as a new JSON string. A relative one starts at the workspace, as in "envFile". */
-json_t *upstream_absolute_path(const struct upstream_file *file, const char *path);
 
 #endif

@@ -18,7 +18,6 @@
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/findings.h"
-#include "upstream/config/sandbox.h"
 #include "upstream/config/shared_secret.h"
 #include "upstream/core/state.h"
 
@@ -92,6 +91,21 @@ char *variables_find_workspace(const char *path, bool *ret_is_project)
 		*ret_is_project = true;
 	}
 	return dir;
+}
+
+json_t *upstream_absolute_path(const struct upstream_file *file, const char *path)
+{
+	const bool in_home = strncmp(path, "~/", 2) == 0 && getenv("HOME") != NULL;
+	json_t *value;
+	char *text;
+
+	if (path[0] == '/')
+		return json_string_nocheck(path);
+	text = xasprintf("%s/%s", in_home ? getenv("HOME") : file->workspace,
+	                 in_home ? path + 2 : path);
+	value = json_string_nocheck(text);
+	free(text);
+	return value;
 }
 
 /* Append a file of less than VARIABLE_BYTES_MAX bytes to b. Returns as variables_read_file(). */

@@ -13,6 +13,7 @@
 #include "lib/base/status.h"
 
 struct upstream_config;
+struct upstream_file;
 
 /* Size limit of an expanded value in bytes, which is the kernel's limit for one argument. */
 enum { VARIABLE_BYTES_MAX = 128 * 1024 };
@@ -36,6 +37,9 @@ char *variables_find_workspace(const char *path, bool *ret_is_project);
 /* Return the value of ${name} if it derives from dir, a result of variables_find_workspace(), and
  * otherwise NULL. The value points into dir. */
 const char *variables_workspace_value(const char *dir, const char *name);
+
+/* Return path as a new JSON string. A relative one starts at the workspace, as in "envFile". */
+json_t *upstream_absolute_path(const struct upstream_file *file, const char *path);
 
 /* Stands for a variable that cannot be expanded, so that the rest of its value can be checked. */
 #define VARIABLE_PLACEHOLDER "$"

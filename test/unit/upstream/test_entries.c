@@ -204,7 +204,8 @@ TEST(different_elicitation_ids_are_not_confused)
 TEST(a_move_is_reported_for_one_day)
 {
 	const int64_t day_ms = 86400000;
-	struct upstream up = {.placed_at_ms = 5};
+	struct upstream_config config = {.scope = UPSTREAM_SCOPE_CLUSTER};
+	struct upstream up = {.config = &config, .placed_at_ms = 5};
 	const struct instance inst = {.upstream = &up};
 	const struct call call = {.session = 7};
 

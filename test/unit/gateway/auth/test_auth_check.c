@@ -67,6 +67,14 @@ void __wrap_frontend_mirror_table(struct frontend *f, struct table_mirror *mirro
 void __wrap_frontend_confirm(struct frontend *f, struct replica_request *req);
 void __wrap_frontend_defer_admission(struct frontend *f, uint64_t connection);
 void __wrap_frontend_resume_admission(struct frontend *f, uint64_t connection);
+void __wrap_frontend_set_alarm(struct frontend *f, enum alarm alarm, const char *detail);
+
+void __wrap_frontend_set_alarm(struct frontend *f, enum alarm alarm, const char *detail)
+{
+	(void)f;
+	assert_int_equal(alarm, ALARM_RESTORED);
+	assert_null(detail);
+}
 
 int64_t __wrap_frontend_now_us(const struct frontend *f)
 {

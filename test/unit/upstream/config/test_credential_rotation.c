@@ -13,6 +13,7 @@
 #include "upstream/config/policy.h"
 #include "upstream/config/rotation.h"
 #include "upstream/config/sandbox.h"
+#include "upstream/config/variables.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/credential.h"
 #include "upstream/instance/login.h"
