@@ -255,6 +255,7 @@ def test_dead_member_is_removed():
         has_copy = any("copy_ms" in home for home in homes(first, "gus"))
         report = first.admin("cluster", "leave", dead.name).stdout
         assert re.search(r"fay +u +go back to \d+-\d+-\d+T\d+:\d+Z", report)
+        assert report.index("fay") < report.index("gus")
         assert re.search(r"gus +u +" + ("go back" if has_copy else "are lost"), report)
         wait_until(lambda: load(fay, first).startswith("ok of fay"), WAIT_TIMEOUT_S, "the copy")
         assert "not a member" in first.admin("cluster", "leave", dead.name, code=1).stderr
@@ -316,6 +317,5 @@ def test_listing_of_a_full_table():
 
         wait_until(has_all_rows, 600, "the homes are on record", poll_s=1)
         listed = json.loads(node.admin("home", "list", "--json", timeout=600).stdout)
-        originals = [home["user"] for home in listed if home["status"] == "original"]
-        assert len(listed) == 50000
-        assert len(set(originals)) == 50000
+        statuses = [home["status"] for home in listed if "user" in home]
+        assert statuses == ["original"] * 50000

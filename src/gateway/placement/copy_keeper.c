@@ -92,6 +92,9 @@ struct home {
 
 	bool is_final; /* if closed: it was packed with no process in it */
 	enum handover handover;
+	/* Where its first handover is to take it. Further attempts take any member. */
+	struct home_place heir;
+	bool has_had_heir;
 	uint64_t revision; /* if moving: of the row on which the write depends */
 };
 
@@ -99,6 +102,8 @@ struct home {
 struct peer {
 	struct peer_entry entry;
 	int64_t leaving_until_us;
+	size_t
+	    n_originals; /* while this node is leaving; it includes those that are on their way */
 };
 
 enum survey { SURVEY_DONE, SURVEY_ENTRIES, SURVEY_ROWS };
@@ -384,10 +389,12 @@ static const struct home_member *choose_holder(const struct home *home, struct h
 	size_t n_candidates = 0;
 	size_t n;
 	const struct home_member *members = home_table_members(keeper->table, &n);
-	const struct home_member *holder = find_holder(home, home->copy.place, has_changes);
+	const struct home_member *holder = find_holder(home, home->heir, has_changes);
 	/* A home from 0.10.0 keeps its member when its server becomes known. */
 	const uint32_t hash = fnv32_text(FNV32_BASIS, home->name.owner);
 
+	if (holder == NULL)
+		holder = find_holder(home, home->copy.place, has_changes);
 	if (holder == NULL)
 		holder = find_holder(home, recorded, has_changes);
 	if (holder != NULL && home->copying.count < FAILURES_TO_SWITCH)
@@ -618,6 +625,7 @@ static void record_failure(struct home *home, struct failures *failures, const c
 	failures->retry_us =
 	    now_us(keeper) + backoff_delay(RETRY_US, failures->count, keeper->period_us);
 	failures->cause = cause;
+	home->heir = (struct home_place){0};
 	if (++failures->count == FAILURES_TO_REPORT && may_log) {
 		keeper->logged_us = now_us(keeper);
 		frontend_log(keeper->gateway->frontend, LOG_WARNING,
@@ -963,6 +971,50 @@ static bool may_begin_handover(const struct home *home)
 	return keeper->packing == NULL || now - keeper->packing->began_us < SLOW_PACK_US;
 }
 
+static void count_originals(struct copy_keeper *keeper)
+{
+	size_t n;
+	const struct home_member *members = home_table_members(keeper->table, &n);
+	struct home_row row;
+	struct peer *peer;
+
+	for (size_t i = 0; i < n; i++) {
+		peer = peer_table_find(&keeper->peers, members[i].id);
+		if (peer != NULL)
+			peer->n_originals = 0;
+	}
+	for (size_t position = 0; home_table_next(keeper->table, &position, &row);) {
+		peer = peer_table_find(&keeper->peers, row.original.member);
+		if (peer != NULL)
+			peer->n_originals++;
+	}
+}
+
+/* Instances run where their homes are, so a new member would get no work if homes went to their
+ * copies. The member with the fewest originals takes this one, and the copy's wins a tie. */
+static void choose_heir(struct home *home, const struct home_row *row)
+{
+	const struct copy_keeper *keeper = home->keeper;
+	size_t n;
+	const struct home_member *members = home_table_members(keeper->table, &n);
+	struct peer *best = NULL;
+
+	for (const struct home_member *member = members; member < members + n; member++) {
+		struct peer *peer = peer_table_find(&keeper->peers, member->id);
+
+		if (peer == NULL || !can_hold_copies(keeper, member) || !is_serving(keeper, member))
+			continue;
+		if (best == NULL || peer->n_originals < best->n_originals ||
+		    (peer->n_originals == best->n_originals && member->id == row->copy.member)) {
+			best = peer;
+			home->heir = (struct home_place){member->id, member->disk};
+		}
+	}
+	if (best != NULL)
+		best->n_originals++;
+	home->has_had_heir = true;
+}
+
 /* Returns false while the row might still change through an earlier write. */
 static bool advance_handover(struct home *home, const struct home_row *row)
 {
@@ -979,6 +1031,8 @@ static bool advance_handover(struct home *home, const struct home_row *row)
 		return true;
 	if (home->handover == HANDOVER_OPEN && may_begin_handover(home))
 		set_handover(home, HANDOVER_HELD);
+	if (home->handover == HANDOVER_HELD && !home->has_had_heir)
+		choose_heir(home, row);
 	if (home->handover == HANDOVER_HELD && find_activity(home) != HOME_BUSY &&
 	    !placement_has_calls_for_home(keeper->gateway, &home->name))
 		set_handover(home, HANDOVER_CLOSED);
@@ -1000,7 +1054,11 @@ void copy_keeper_set_leaving(struct copy_keeper *keeper, bool is_leaving)
 		return;
 	keeper->is_leaving = is_leaving;
 	copy_keeper_begin_survey(keeper);
+	if (is_leaving)
+		count_originals(keeper);
 	QUEUE_EACH (struct home, home, &keeper->homes, link) {
+		home->heir = (struct home_place){0};
+		home->has_had_heir = false;
 		/* The operator may have removed an obstacle. */
 		if (is_leaving)
 			home->packing = home->copying = (struct failures){0};

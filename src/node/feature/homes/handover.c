@@ -1,8 +1,10 @@
 #include "node/feature/homes/handover.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "node/cli/format.h"
 #include "node/cli/text_table.h"
@@ -102,15 +104,29 @@ void handover_add_copies(json_t *newest, const char *node, const json_t *reply)
 	}
 }
 
+static int compare_rows(const void *a, const void *b)
+{
+	const json_t *first = *(const json_t *const *)a;
+	const json_t *second = *(const json_t *const *)b;
+	const int order = strcmp(json_get_str(first, "user"), json_get_str(second, "user"));
+
+	return order != 0 ? order
+	                  : strcmp(json_get_str(first, "server"), json_get_str(second, "server"));
+}
+
 void handover_describe_loss(const json_t *rows, const json_t *newest, struct buf *b)
 {
 	AUTO_TEXT_TABLE table = {.indent = 2};
-	const json_t *row;
+	const size_t n = json_array_size(rows);
+	const json_t **sorted = (const json_t **)xcalloc(n + 1, sizeof *sorted);
 	char minute[32];
-	size_t i;
 
+	for (size_t i = 0; i < n; i++)
+		sorted[i] = json_array_get(rows, i);
+	qsort((void *)sorted, n, sizeof *sorted, compare_rows);
 	text_table_add_row(&table, "USER", "SERVER", "FILES");
-	json_array_foreach (rows, i, row) {
+	for (size_t i = 0; i < n; i++) {
+		const json_t *row = sorted[i];
 		const json_t *copy = handover_find_copy(newest, row);
 		const char *copy_node = json_get_str(row, "copy_node");
 
@@ -125,5 +141,6 @@ void handover_describe_loss(const json_t *rows, const json_t *newest, struct buf
 		else
 			text_table_add_cell(&table, "are lost");
 	}
+	free((void *)sorted);
 	text_table_format(&table, b);
 }

@@ -66,7 +66,8 @@ static struct {
 	struct home_member members[NODES];
 	struct member_names membership;
 	struct home_entry entry;
-	struct home_row row; /* its revision is 0 if there is none */
+	struct home_row row;              /* its revision is 0 if there is none */
+	struct home_place other_original; /* of a row that is only counted, or nowhere */
 	uint64_t changes;
 	uint64_t deleted_generation;
 	bool has_lost_removal;
@@ -208,7 +209,10 @@ bool home_table_find(const struct home_table *, const struct home_name *, struct
 
 bool home_table_next(const struct home_table *table, size_t *position, struct home_row *ret)
 {
-	return (*position)++ == 0 && home_table_find(table, NULL, ret);
+	if ((*position)++ == 0)
+		return home_table_find(table, NULL, ret);
+	*ret = (struct home_row){.original = world.other_original, .copy = world.other_original};
+	return *position == 2 && world.other_original.disk != 0;
 }
 
 const struct home_member *home_table_members(const struct home_table *, size_t *ret_n)
@@ -974,6 +978,29 @@ TEST(a_handover_waits_for_calls_and_moves_the_last_change)
 	assert_true(newest_at(heir)->is_stopped);
 	assert_ptr_not_equal(holder(), first);
 	assert_string_equal(newest_at(holder())->name, newest_at(heir)->name);
+}
+
+TEST(a_home_is_handed_to_the_member_with_the_fewest)
+{
+	struct node *emptiest;
+
+	run(10);
+	emptiest = third();
+	world.other_original = world.row.copy;
+	expect_state(first, 10, "done");
+	assert_int_equal(world.row.original.disk, emptiest->member->disk);
+}
+
+TEST(a_home_is_handed_to_another_member_if_that_one_is_full)
+{
+	struct node *heir;
+
+	run(10);
+	heir = holder();
+	third()->is_full = true;
+	world.other_original = world.row.copy;
+	expect_state(first, 10, "waiting");
+	assert_int_equal(world.row.original.disk, heir->member->disk);
 }
 
 TEST(a_packed_original_is_handed_over_as_it_is)
