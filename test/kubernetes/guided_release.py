@@ -40,8 +40,11 @@ class GuidedRelease(Release):
 
     def follow(self, heading, file=""):
         """Run the commands under a heading of the guides, and return their output."""
+        return self.run_script(guide_script(heading).replace("FILE", file))
+
+    def run_script(self, script):
         self.write_values()
-        script = re.sub(r"\bmcp\b", self.namespace, guide_script(heading)).replace("FILE", file)
+        script = re.sub(r"\bmcp\b", self.namespace, script)
         return self.cluster.run(
             "bash", "-ec", f'cd "$1"\n{script}', "guide", self.directory, timeout=2 * WAIT_S
         ).stdout
@@ -83,10 +86,14 @@ class GuidedRelease(Release):
             "delete", "pod", *(f"erlmcp-{number}" for number in numbers), "--grace-period=1"
         )
 
-    def restore(self):
+    def restore(self, before_last_step=lambda: None):
         """Follow the guide, and return the ID of the new cluster."""
-        output = self.follow("Restoring a backup")
+        *steps, last_step = guide_script("Restoring a backup").splitlines(keepends=True)
+        output = self.run_script("".join(steps))
         assert "suspends: all API keys" in output, output
         assert "cluster join" not in output, output
         assert "missing:" not in output, output
-        return self.cluster_id()
+        cluster_id = self.cluster_id()
+        before_last_step()
+        self.run_script(last_step)
+        return cluster_id

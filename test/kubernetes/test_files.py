@@ -26,10 +26,10 @@ class Notebook(GuidedRelease):
         self.values["upstreams"] = {"shell": {**upstream(0, "user"), "args": ["-c", script]}}
         self.n_users = 0
 
-    def call(self, key, command, pod="erlmcp-0"):
-        """Return all texts of the result, which include any note, or None if the call fails."""
+    def post(self, key, command, pod):
+        """Send a call from within a pod to its own node, and return the CompletedProcess."""
         headers, body = encode_call("run", {"command": command}, key)
-        done = self.execute(
+        return self.execute(
             pod,
             "wget",
             "-qO-",
@@ -38,6 +38,10 @@ class Notebook(GuidedRelease):
             "http://127.0.0.1:8080/mcp/shell",
             check=False,
         )
+
+    def call(self, key, command, pod="erlmcp-0"):
+        """Return all texts of the result, which include any note, or None if the call fails."""
+        done = self.post(key, command, pod)
         if '"result"' not in done.stdout:
             print(f"# {command} in {pod}: {done.stdout}{done.stderr}")
             return None
@@ -148,7 +152,11 @@ def test_restore_with_files(release):
     audit_log = release.execute(survivor, "cat", "/opt/erlmcp/data/audit.log").stdout
     wait_for(lambda: all(map(release.status, keys)), "all pods run")
 
-    release.restore()
+    def check_closed():
+        for pod, key in keys.items():
+            assert " 503 " in release.post(key, "true", pod).stderr
+
+    release.restore(check_closed)
     for pod, key in keys.items():
         assert ("later-notes" if pod == survivor else f"notes-of-{pod}") in release.read(key)
     assert audit_log in release.execute(survivor, "cat", "/opt/erlmcp/data/audit.log").stdout
