@@ -203,6 +203,10 @@ def test_no_fallback():
     with Lab(2) as lab:
         lab.start()
         one, two = lab.nodes
+
+        def command_refuses():
+            return REFUSAL in explain(one, two).stderr
+
         wait_version(lab, 5)
         one.wait_stored()
         two.kill9()
@@ -213,7 +217,9 @@ def test_no_fallback():
             restart(two, previous_release())
             wait_link_error(one, REFUSAL)
             wait_link_error(two, "peer does not allow this node to connect")
-            wait_until(
-                lambda: REFUSAL in explain(one, two).stderr, WAIT_TIMEOUT_S, "a command refuses"
-            )
+            wait_until(command_refuses, WAIT_TIMEOUT_S, "a command refuses")
             two.kill9()
+        two.start()
+        one.pause()
+        wait_until(command_refuses, WAIT_TIMEOUT_S, "a command refuses while its node hangs")
+        one.cont()

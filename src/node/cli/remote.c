@@ -14,14 +14,17 @@
 enum { RESPONSE_MAX = 64 << 20 }; /* maximum size of a node's response, in bytes */
 enum { STATUS_TIMEOUT_MS = 3000 };
 
-/* Only the local node can be trusted to say whether every member encrypts. */
+/* Only the local node can be trusted to say whether every member encrypts. One that hangs or is
+ * loading has not denied it. A node of 0.11.0 rejects the request, which is the right answer. */
 static bool requires_encryption(const void *data_dir)
 {
+	enum { ANSWER_NO = 1 };
 	const struct control_request request = {data_dir, "requires-encryption", NULL, 0,
 	                                        STATUS_TIMEOUT_MS};
 	AUTO_CONTROL_RESULT result = {0};
+	const enum status st = control_call(&request, &result);
 
-	return control_call(&request, &result) == ST_OK && result.exit_code == 0;
+	return st == ST_OK ? result.exit_code != ANSWER_NO : st == ST_TIMEOUT;
 }
 
 enum status remote_open_named(const struct node_config *v, const char *name,
