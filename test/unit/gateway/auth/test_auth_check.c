@@ -44,6 +44,7 @@ static struct fixture {
 	bool is_local;
 	bool is_page;
 	bool clocks_agree;
+	bool alarms[ALARM_COUNT];
 	enum status admission; /* what the list of who may sign in says */
 	enum auth_lapse lapse; /* of the open request */
 	char key[API_KEY_SIZE];
@@ -68,13 +69,6 @@ void __wrap_frontend_confirm(struct frontend *f, struct replica_request *req);
 void __wrap_frontend_defer_admission(struct frontend *f, uint64_t connection);
 void __wrap_frontend_resume_admission(struct frontend *f, uint64_t connection);
 void __wrap_frontend_set_alarm(struct frontend *f, enum alarm alarm, const char *detail);
-
-void __wrap_frontend_set_alarm(struct frontend *f, enum alarm alarm, const char *detail)
-{
-	(void)f;
-	assert_int_equal(alarm, ALARM_RESTORED);
-	assert_null(detail);
-}
 
 int64_t __wrap_frontend_now_us(const struct frontend *f)
 {
@@ -152,6 +146,12 @@ void __wrap_frontend_resume_admission(struct frontend *f, uint64_t connection)
 {
 	(void)f;
 	(void)connection;
+}
+
+void __wrap_frontend_set_alarm(struct frontend *f, enum alarm alarm, const char *detail)
+{
+	(void)f;
+	fixture.alarms[alarm] = detail != NULL;
 }
 
 static enum status admit(const struct gateway *gw, const struct user_identity *identity,
@@ -613,6 +613,25 @@ TEST(lost_logins_fail_closed)
 {
 	assert_loss_fails_closed(&logins_table, fixture.token);
 	assert_int_equal(check(bearer(fixture.key)), AUTH_VALID_USER);
+}
+
+TEST(lost_record_of_a_restore_fails_closed)
+{
+	lose_mirror(&restored_table);
+	assert_int_equal(check(bearer(fixture.key)), AUTH_UNAVAILABLE);
+}
+
+TEST(restored_cluster_admits_nobody)
+{
+	put_row(&restored_table, RESTORED_KEY, text_view(""));
+	auth_state_tick(&fixture.gateway);
+	assert_true(fixture.alarms[ALARM_RESTORED]);
+	assert_int_equal(check(""), AUTH_UNAVAILABLE);
+	assert_int_equal(check(bearer(fixture.token)), AUTH_UNAVAILABLE);
+	assert_int_equal(check_with_read(bearer(fixture.key), ST_FENCED), AUTH_UNAVAILABLE);
+	assert_string_equal(fixture.request.reason, AUTH_CLOSED);
+	fixture.is_page = true;
+	assert_int_equal(check(bearer(fixture.key)), AUTH_UNAVAILABLE);
 }
 
 TEST(expiry_is_not_judged_before_the_clocks_agree)
