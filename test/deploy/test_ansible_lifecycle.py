@@ -2,6 +2,7 @@
 
 import pytest
 
+import guides
 from busy_deployment import BusyDeployment
 from debian_package import package, previous_package
 from host import previous_tree
@@ -38,8 +39,9 @@ class Lifecycle(BusyDeployment):
         dns = self.directory / "hosts"
         dns.write_text(dns.read_text().replace("192.0.2.1 mcp.example.com\n", ""))
         others = self.pids()[1:]
+        [retire] = guides.blocks("guides/deploy-on-hosts.md", "sh", "Adding and removing hosts")
         with self.under_load():
-            self.hosts.ssh(1, "erlmcp-admin may-stop --wait 300; systemctl stop erlmcp")
+            self.hosts.ssh(1, retire.replace("NODE", f"erlmcp@{name(1)}"))
             self.collect_effects(1)
             self.reinstall(1)
             self.play()

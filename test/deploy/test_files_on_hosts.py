@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import guides
 import sse
 from debian_package import STEP_MAX_S, package
 from init_deployment import InitDeployment, steps_in
@@ -62,7 +63,8 @@ class Office(InitDeployment):
         super().__init__(hosts, deb)
         self.notebooks = []
         self.in_dns = [1, 2, 3]
-        self.copy_backups = None  # the command that init has printed
+        self.first_steps, self.copy_backups = [], None  # commands that init has printed
+        self.set_aside = set()  # notes that were saved while their users' files were absent
 
     def prepare(self, *numbers):
         script = "mkdir /srv/notes\n" + "".join(
@@ -183,6 +185,7 @@ class Office(InitDeployment):
         )[1]
         *steps, create_key = steps_in(printed)
         self.follow(steps)
+        self.first_steps = steps
         self.wait_healthy()
         users = [f"user{number}" for number in range(N_USERS)]
         command = create_key.removeprefix("ssh node1 sudo ")
@@ -205,6 +208,16 @@ class Office(InitDeployment):
                 f"node{number} serves clients",
             )
 
+    def admit(self, number):
+        self.wait_healthy()
+        self.in_dns.append(number)
+        self.wait_served()
+
+    def check_nothing_lost(self):
+        for notebook, (lines, note) in for_each(self.notebooks, self.load).items():
+            assert lines == list(notebook.saved), notebook.user
+            assert not WARNING.search(note), notebook.user
+
     def print_replacement(self, old, new):
         self.hosts.boot(new)
         self.install_packages(new)
@@ -221,12 +234,22 @@ class Office(InitDeployment):
             self.follow([leave])
             self.hosts.ssh(old, re.search(r"run on each removed host: (.*)", printed)[1])
             self.hosts.destroy(old)
-        self.wait_healthy()
-        self.in_dns.append(new)
-        self.wait_served()
-        for notebook, (lines, note) in for_each(self.notebooks, self.load).items():
-            assert lines == list(notebook.saved), notebook.user
-            assert not WARNING.search(note), notebook.user
+        self.admit(new)
+        self.check_nothing_lost()
+
+    def reinstall_working_host(self, number):
+        """Follows "Replacing a host", which does not remove the member."""
+        [retire] = guides.blocks("guides/deploy-on-hosts.md", "sh", "Adding and removing hosts")
+        residents = self.residents(number)
+        self.in_dns.remove(number)
+        for_each(residents, self.save)
+        with self.writing(residents[:N_BUSY]):
+            self.hosts.ssh(number, retire.replace("NODE", f"erlmcp@node{number}"))
+            self.hosts.wipe(number)
+        self.install_packages(number)
+        self.follow(step for step in self.first_steps if f"ssh node{number} " in step)
+        self.admit(number)
+        self.check_nothing_lost()
 
     def replace_destroyed_host(self, old, new):
         self.wait_for_copies()
@@ -239,11 +262,13 @@ class Office(InitDeployment):
         for lines, note in for_each(residents[: 2 * N_BUSY], self.load).values():
             assert lines == []
             assert "absent" in note
+        for notebook in residents[:N_BUSY]:
+            line = f"{notebook.user} {time.time_ns()}"
+            assert "absent" in self.use(notebook, "save", line=line)[1]
+            self.set_aside.add(line)
 
         *_, report = self.follow(steps_in(self.print_replacement(old, new)))
-        self.wait_healthy()
-        self.in_dns.append(new)
-        self.wait_served()
+        self.admit(new)
         n_lost = 0
         for notebook, (lines, note) in for_each(self.notebooks, self.load_restored).items():
             if notebook not in residents:
@@ -261,8 +286,11 @@ class Office(InitDeployment):
         print(f"# {len(residents)} homes were restored from their copies, without {n_lost} notes")
         assert "go back to" in report
 
-    def read_local_notes(self):
-        return self.on_all(f"grep -rh --include=notes ^node {HOMES} || :")
+    def find_in_homes(self, lines):
+        """Return the hosts that have each of these notes in a home."""
+        script = f"grep -rahoE '{LINE}' {HOMES}/*/home || :"
+        found = {number: self.hosts.ssh(number, script).splitlines() for number in self.in_dns}
+        return {line: {number for number in found if line in found[number]} for line in lines}
 
     def collect_backups(self):
         """Take a backup on each host, merge them on the operator's machine, and return the newest."""
@@ -273,17 +301,17 @@ class Office(InitDeployment):
         return max((self.directory / "backups").glob("*.backup")).relative_to(self.directory)
 
     def lose_all_hosts(self):
-        for number in self.in_dns:
-            line = f"node{number} {time.time_ns()}"
+        shared = {f"node{number} {time.time_ns()}": number for number in self.in_dns}
+        for line, number in shared.items():
             assert "saved" in self.send(number, self.notebooks[0].key, "local_save", line=line)
-        local_notes = self.read_local_notes()
+        places = self.find_in_homes(shared)
+        assert all(places.values()), places
         for_each(self.notebooks[::3], self.save)
         self.wait_for_copies()
         wait_until(
-            lambda: set().union(*map(self.read_packs, self.in_dns))
-            >= set("\n".join(local_notes).splitlines()) - {""},
+            lambda: {*shared, *self.set_aside} <= set().union(*map(self.read_packs, self.in_dns)),
             STEP_MAX_S,
-            "the shared server's homes are packed",
+            "the other homes are packed",
         )
         backup = self.collect_backups()
 
@@ -296,7 +324,12 @@ class Office(InitDeployment):
         for notebook, (lines, note) in for_each(self.notebooks, self.load_restored).items():
             assert lines == list(notebook.saved), notebook.user
             assert "restored from a copy" in note, notebook.user
-        assert self.read_local_notes() == local_notes
+        assert self.find_in_homes(shared) == places
+        wait_until(
+            lambda: all(self.find_in_homes(self.set_aside).values()),
+            STEP_MAX_S,
+            "the homes that were set aside are back",
+        )
         self.wait_for_copies()
 
     def print_diagnostics(self):
@@ -317,6 +350,7 @@ def test_notes_outlast_the_hosts(tmp_path):
         try:
             office.first_day()
             office.replace_working_host(1, 4)
+            office.reinstall_working_host(3)
             office.replace_destroyed_host(2, 5)
             office.lose_all_hosts()
         finally:
