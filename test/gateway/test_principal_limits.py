@@ -77,10 +77,7 @@ def check_calls(user, nodes):
     held = next(user.ids) - 1
     for user.node, tool in itertools.product(nodes, ("all__echo", "all__write")):
         assert user.request("tools/call", name=tool)["error"]["data"]["limit"] == "principal_calls"
-    no_restart_id = {"text": "x" * 2000}  # which could start a stream before the owner responds
-    assert_limited(
-        user.post("tools/call", name="all__echo", arguments=no_restart_id), "principal_calls"
-    )
+    assert_limited(user.post("tools/call", name="all__echo"), "principal_calls")
     assert notify(user, method="notifications/cancelled", params={"requestId": held}) == 202
     wait_until(
         lambda: "result" in user.request("tools/call", name="all__echo"),

@@ -11,8 +11,7 @@
  *
  * The owner sends:
  *
- *   FORWARD_SLOW      the call is slow, and its journal is delayed as requested. Not sent from
- *                     STATE_VERSION_0_12 on, when every entry node relies on its own timer.
+ *   FORWARD_SLOW      the call is slow, and its journal is delayed as requested
  *   FORWARD_STARTED   the call has a journal
  *   FORWARD_NOTIFY    the payload is a batch of progress and log notifications; it does not imply
  *                     that the call has a journal

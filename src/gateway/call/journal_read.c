@@ -591,8 +591,6 @@ void gateway_call_follow_journal(struct gateway_call *call)
 		return;
 	cursor.owner = monitored_process(call);
 	cursor.owner_grace_us = monitor_grace_us(call);
-	cursor.may_wait = call->state == CALL_FORWARDED && call->late_journal &&
-	                  frontend_process_is_available(call->gateway->frontend, cursor.owner);
 	/* The owner of a sessionless call creates its session. */
 	cursor.await_session =
 	    call->client.sessionless && cursor.owner != 0 && !call->journal.started;

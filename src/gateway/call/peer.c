@@ -241,7 +241,9 @@ static void on_owner_message(struct gateway_call *call, const struct forwarded_m
 	                               : gateway_call_source(call));
 
 	switch (f->type) {
-	case FORWARD_SLOW: /* this node has its own timer */
+	case FORWARD_SLOW:
+		if (call->late_journal && call->replication == CALL_LOCAL)
+			gateway_call_report_slow(call, call->forward.target);
 		break;
 	case FORWARD_STARTED:
 		on_started(call);

@@ -7,7 +7,6 @@
 #include "gateway/call/forwarded.h"
 #include "gateway/core/state.h"
 #include "lib/base/alloc.h"
-#include "replication/store/store.h"
 
 /* An entry node that waits for a call. */
 struct relay {
@@ -59,9 +58,6 @@ static void send_on_relay(struct gateway_call *call, struct relay *r, enum peer_
 	struct forwarded_message f = {
 	    .relay = r->id, .stream = call->cursor.stream, .event = event};
 
-	if (type == FORWARD_SLOW &&
-	    frontend_state_version(call->gateway->frontend) >= STATE_VERSION_0_12)
-		return;
 	memcpy(f.session, call->session.id.bytes, sizeof f.session);
 	if (type == FORWARD_GONE)
 		f.stalled_s = stalled_seconds(call);

@@ -198,9 +198,9 @@ static void forward_request(struct gateway_call *call)
 	call->forward.epoch = call->owner.epoch;
 	if (!forward_send_request(call))
 		gateway_call_retry_later(call);
-	if (call->replication == CALL_LOCAL)
+	if (call->replication == CALL_LOCAL && call->forward.declined == 0)
 		gateway_call_start_timer(call);
-	if (call->replication != CALL_LOCAL || call->forward.declined > 0)
+	else
 		gateway_call_follow_journal(call);
 }
 

@@ -38,15 +38,12 @@ struct loop_thread {
 	uv_loop_t loop;
 	struct waker waker;        /* wakes the thread for messages or shutdown */
 	struct waker parent_waker; /* wakes the parent loop */
-	uv_check_t parent_check;   /* collects messages that did not wake it */
 	uv_timer_t timer;          /* calls ops.on_tick, and at the end ops.drain */
 	unsigned drain_polls;
 	struct channel inbox; /* messages to the thread */
 	struct channel outbox;
 	atomic_bool stopping;
-	bool holds_wakeups; /* of the parent; used only by the thread, as is the next */
-	bool owes_wakeup;   /* the outbox may have a message for which the parent was not woken */
-	atomic_bool has_left_messages;
+	bool holds_wakeups; /* of the parent; used only by the thread */
 };
 
 static bool waker_init(struct waker *w, uv_loop_t *loop, struct loop_thread *t, uv_poll_cb cb)
@@ -158,20 +155,6 @@ static void on_thread_wake(uv_poll_t *poll, int status, int events)
 	drain_and_close(&t->timer);
 }
 
-static void deliver_to_parent(struct loop_thread *t)
-{
-	if (deliver_messages(&t->outbox, t->ops.on_parent_messages, t->ops.arg))
-		waker_wake(&t->parent_waker);
-}
-
-static void on_parent_check(uv_check_t *check)
-{
-	struct loop_thread *t = check->data;
-
-	if (atomic_exchange(&t->has_left_messages, false))
-		deliver_to_parent(t);
-}
-
 static void on_parent_wake(uv_poll_t *poll, int status, int events)
 {
 	struct loop_thread *t = poll->data;
@@ -179,7 +162,8 @@ static void on_parent_wake(uv_poll_t *poll, int status, int events)
 	(void)status;
 	(void)events;
 	waker_reset(&t->parent_waker);
-	deliver_to_parent(t);
+	if (deliver_messages(&t->outbox, t->ops.on_parent_messages, t->ops.arg))
+		waker_wake(&t->parent_waker);
 }
 
 static void *thread_main(void *arg)
@@ -221,13 +205,6 @@ static void thread_free(struct loop_thread *t)
 static void on_closed(uv_handle_t *handle)
 {
 	thread_free(handle->data);
-}
-
-static void on_check_closed(uv_handle_t *handle)
-{
-	struct loop_thread *t = handle->data;
-
-	uv_close((uv_handle_t *)&t->parent_waker.poll, on_closed);
 }
 
 static void close_loop(struct loop_thread *t)
@@ -276,9 +253,6 @@ enum status loop_thread_start(struct uv_loop_s *loop, const struct loop_thread_o
 	if (thread_start(&t->id, thread_main, t) != 0)
 		goto err_back;
 	(void)pthread_setname_np(t->id, "erlmcp-loop");
-	(void)uv_check_init(loop, &t->parent_check); /* these two calls cannot fail */
-	(void)uv_check_start(&t->parent_check, on_parent_check);
-	t->parent_check.data = t;
 	return ST_OK;
 err_back:
 	*ret = NULL;
@@ -305,19 +279,7 @@ void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg)
 
 void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg)
 {
-	const bool wakes_if_first = !t->holds_wakeups && !t->owes_wakeup;
-
-	send_message(&t->outbox.ordinary, wakes_if_first ? &t->parent_waker : NULL, msg);
-	if (t->owes_wakeup && !t->holds_wakeups)
-		waker_wake(&t->parent_waker);
-	t->owes_wakeup = false;
-}
-
-void loop_thread_leave_for_parent(struct loop_thread *t, struct mailbox_message *msg)
-{
-	send_message(&t->outbox.ordinary, NULL, msg);
-	t->owes_wakeup = true;
-	atomic_store(&t->has_left_messages, true);
+	send_message(&t->outbox.ordinary, t->holds_wakeups ? NULL : &t->parent_waker, msg);
 }
 
 void loop_thread_hold_wakeups(struct loop_thread *t, bool holds)
@@ -358,7 +320,6 @@ bool loop_thread_stop(struct loop_thread *t)
 	drop_messages(&t->inbox.urgent);
 	drop_messages(&t->outbox.ordinary);
 	drop_messages(&t->outbox.urgent);
-	(void)uv_poll_stop(&t->parent_waker.poll);
-	uv_close((uv_handle_t *)&t->parent_check, on_check_closed);
+	uv_close((uv_handle_t *)&t->parent_waker.poll, on_closed);
 	return true;
 }

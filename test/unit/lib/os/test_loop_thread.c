@@ -3,7 +3,6 @@
 #include "lib/os/loop_thread.h"
 
 #include <assert.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <uv.h>
 
@@ -112,53 +111,6 @@ TEST(no_message_is_lost_when_processed_one_at_a_time)
 	assert_true(loop_thread_stop(p.thread));
 	assert_true(p.closed);
 	assert_int_equal(p.processed, MESSAGES / 10 + 100);
-	(void)uv_run(&loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&loop), 0);
-}
-
-/* Leave a reply for message 0. Send one for each later message. */
-static struct mailbox_message *leave_or_send(void *arg, struct mailbox_message *oldest)
-{
-	struct mailbox_message *rest = oldest->next;
-	struct fixture *p = arg;
-	const bool leaves = CONTAINER_OF(oldest, struct numbered_message, message)->n == 0;
-
-	free(oldest);
-	post_numbered(leaves ? loop_thread_leave_for_parent : loop_thread_send_to_parent, p->thread,
-	              p->sent++);
-	return rest;
-}
-
-static bool is_woken(const uv_loop_t *loop, int timeout_ms)
-{
-	return poll(&(struct pollfd){.fd = uv_backend_fd(loop), .events = POLLIN}, 1, timeout_ms) ==
-	       1;
-}
-
-TEST(left_message_arrives_and_does_not_hide_the_next_one)
-{
-	struct fixture p = {.sent = 0};
-	const struct loop_thread_ops ops = {.arg = &p,
-	                                    .open = on_open,
-	                                    .on_thread_messages = leave_or_send,
-	                                    .on_tick = on_tick,
-	                                    .close = on_close,
-	                                    .on_parent_messages = on_reply};
-	uv_loop_t loop;
-
-	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(loop_thread_start(&loop, &ops, &p.thread), ST_OK);
-	post_numbered(loop_thread_send, p.thread, 0);
-	while (p.received < 1) {
-		assert_false(is_woken(&loop, 1));
-		(void)uv_run(&loop, UV_RUN_NOWAIT);
-	}
-	post_numbered(loop_thread_send, p.thread, 0);
-	post_numbered(loop_thread_send, p.thread, 1);
-	assert_true(is_woken(&loop, 60000));
-	while (p.received < 3)
-		(void)uv_run(&loop, UV_RUN_ONCE);
-	assert_true(loop_thread_stop(p.thread));
 	(void)uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
