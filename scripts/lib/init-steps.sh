@@ -123,7 +123,7 @@ print_removals() {
 	if uses_systemd; then
 		echo "Once that has succeeded, run on each removed host: sudo systemctl disable --now erlmcp erlmcp-backup.timer haproxy"
 	fi
-	is_loopback "$first" || echo "Erase its disk, which has the cluster's secrets, before you use it again."
+	is_loopback "$first" || echo "Copy its backups elsewhere. Then erase its disk, which has the cluster's secrets."
 }
 
 # A node reloads the trusted proxies, and needs new seeds only when it starts, or has none yet. Other
