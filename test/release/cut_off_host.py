@@ -18,7 +18,7 @@ from init_deployment import steps_in
 from lab import wait_until
 from playbook import URL, skip_reason
 from systemd_hosts import SystemdHosts
-from test_team_hosts import SERVERS, Team
+from team_deployment import SERVERS, Team
 
 pytestmark = pytest.mark.default_timeouts
 

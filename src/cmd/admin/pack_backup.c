@@ -622,8 +622,9 @@ static int run(struct saver *saver)
 	/* Where nobody has files, a member that is down is no reason to fail. */
 	if (!list_origins(saver) && access(saver->directory, F_OK) != 0 &&
 	    (is_remote || saver->origins[0].is_listed)) {
-		(void)printf("nothing to save: no home has been packed. A home is packed within five "
-		             "minutes of its last use\n");
+		(void)printf(
+		    "nothing to save: no home has been packed. A home is packed within five "
+		    "minutes of its last use\n");
 		return CLI_OK;
 	}
 	if (lock_directory(saver))
