@@ -65,15 +65,6 @@ def packs_with(directory, text):
             continue
 
 
-def wait_packed(nodes, *texts):
-    for text in texts:
-        wait_until(
-            lambda text=text: any(packs_with(f"{node.data}/homes", text) for node in nodes),
-            WAIT_TIMEOUT_S,
-            f"{text} is packed",
-        )
-
-
 def next_second():
     """A backup replaces one from the same second, because they have the same name."""
     second = int(time.time())
@@ -131,8 +122,6 @@ def populate(lab):
         save(user, f"of {user.name}")
         save(user, f"shared on {user.name}", "s")
     save(users[0], "of the cluster", "c")
-    texts = [f"{prefix} {user.name}" for user in users for prefix in ("of", "shared on")]
-    wait_packed(lab.nodes, "of the cluster", *texts)
     return users
 
 
@@ -224,20 +213,22 @@ def test_scripts_of_the_chart(tmp_path):
 
 @pytest.fixture(name="history", scope="module")
 def history_fixture(tmp_path_factory):
-    """A stopped node and two of its backups. In between, ann has written, and cy was replaced."""
+    """A stopped node and two of its backups. In between, ann has written, and cy was replaced.
+
+    Each backup follows the writes at once, so it must have their homes packed itself.
+    """
     directory = tmp_path_factory.mktemp("history") / "backups"
     with cluster(1) as lab:
         (node,) = lab.serve("u", "c", "s").nodes
         users = {name: team.User(node, name).initialize() for name in ("ann", "bob", "cy")}
         for name, user in users.items():
             save(user, f"first of {name}")
-        wait_packed([node], *(f"first of {name}" for name in users))
         older, _ = back_up(node, directory)
+        assert [name for name in users if not packs_with(directory, f"first of {name}")] == []
         save(users["ann"], "second of ann")
         node.admin("user", "remove", "cy")
         node.admin("user", "unblock", "cy")
         users["cy"] = team.User(node, "cy").initialize()
-        wait_packed([node], "second of ann")
         wait_until(
             lambda: not packs_with(f"{node.data}/homes", "first of cy"), WAIT_TIMEOUT_S, "removal"
         )

@@ -1,5 +1,5 @@
-/* A run asks the nodes for their packs, copies and verifies those that the directory lacks, writes
- * a list for each node, and deletes what no list names.
+/* A run lets the nodes pack their changed homes, asks for their packs, copies and verifies those
+ * that the directory lacks, writes a list for each node, and deletes what no list names.
  *
  * A failure never costs an earlier copy: if a pack cannot be saved or a node cannot be asked, the
  * new list repeats what the node's previous list has for those homes.
@@ -32,11 +32,13 @@
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
 #include "lib/os/atomic_file.h"
+#include "lib/os/clock.h"
 #include "node/api/backup_packs.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
 #include "node/cli/survey.h"
 #include "node/feature/homes/listing.h"
+#include "node/feature/homes/requests.h"
 #include "replication/store/archive.h"
 #include "replication/store/store.h"
 #include "upstream/sandbox/pack_file.h"
@@ -44,6 +46,8 @@
 enum {
 	REQUEST_TIMEOUT_MS = 60000,
 	ATTEMPTS = 3, /* a node deletes a pack as soon as it has a successor */
+	PACKING_WAIT_MS = 60000,
+	PACKING_POLL_MS = 250,
 	PROBLEMS_SHOWN_MAX = 10,
 	VERIFY_PERIOD_S = 86400,
 };
@@ -189,6 +193,59 @@ static bool add_members(struct saver *saver)
 	}
 	saver->client = remote_open(saver->cli);
 	return saver->client != NULL;
+}
+
+/* Add a node's reply to HOMES_PREPARE_BACKUP, if it has sent one, to *homes. Returns whether to ask
+ * again. */
+static bool add_backlog(const json_t *reply, int64_t *homes)
+{
+	*homes += json_get_int(reply, "homes");
+	return json_get_bool(reply, "is_shrinking");
+}
+
+/* Returns as add_backlog(), for all nodes. */
+static bool poll_packing(const struct saver *saver, int64_t age_ms, int64_t *ret_homes)
+{
+	json_auto_t *query = json_pack("{s:I}", "age_ms", (json_int_t)age_ms);
+	AUTO_SURVEY members = {.cli = saver->cli};
+	bool is_shrinking = false;
+
+	*ret_homes = 0;
+	if (saver->client == NULL) {
+		json_auto_t *reply =
+		    homes_ask_local(saver->cli, HOMES_PREPARE_BACKUP, query, REQUEST_TIMEOUT_MS);
+
+		return add_backlog(reply, ret_homes);
+	}
+	for (size_t i = 0; i < saver->n_origins; i++) {
+		if (saver->origins[i].failure == NULL && !saver->origins[i].is_old)
+			(void)survey_add(&members, saver->origins[i].node);
+	}
+	homes_ask_members(&members, HOMES_PREPARE_BACKUP, query, REQUEST_TIMEOUT_MS);
+	SURVEY_EACH (member, &members) {
+		json_auto_t *reply = json_parse(buf_view(&member->reply));
+
+		is_shrinking |= add_backlog(reply, ret_homes);
+	}
+	return is_shrinking;
+}
+
+/* A home that is busy or too large is no reason to fail, or every backup might. */
+static void await_packing(const struct saver *saver)
+{
+	const int64_t began_ms = clock_ms(CLOCK_MONOTONIC);
+	int64_t age_ms = 0;
+	int64_t homes;
+
+	while (poll_packing(saver, age_ms, &homes) && age_ms < PACKING_WAIT_MS) {
+		sleep_ms(PACKING_POLL_MS);
+		age_ms = clock_ms(CLOCK_MONOTONIC) - began_ms;
+	}
+	if (homes > 0)
+		(void)fprintf(stderr,
+		              "%s: warning: the backup lacks the latest changes of %" PRId64
+		              " homes, which are busy or cannot be packed\n",
+		              saver->cli->program, homes);
 }
 
 /* Call list_packs(name), or read_pack(name, offset) unless offset is negative. */
@@ -619,12 +676,11 @@ static int run(struct saver *saver)
 		return CLI_FAILED;
 	if (!is_remote && (!offline_become_owner(saver->cli) || !add_local_node(saver)))
 		return CLI_FAILED;
+	await_packing(saver);
 	/* Where nobody has files, a member that is down is no reason to fail. */
 	if (!list_origins(saver) && access(saver->directory, F_OK) != 0 &&
 	    (is_remote || saver->origins[0].is_listed)) {
-		(void)printf(
-		    "nothing to save: no home has been packed. A home is packed within five "
-		    "minutes of its last use\n");
+		(void)printf("there are no packs to save\n");
 		return CLI_OK;
 	}
 	if (lock_directory(saver))

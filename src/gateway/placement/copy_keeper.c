@@ -27,6 +27,7 @@ enum {
 	RETRY_US = 250000,     /* it doubles up to a period */
 	LEAVING_US = 10000000, /* for how long a member's announcement holds */
 	EXIT_US = 5000000,
+	SURVEY_DELAY_US = 5000000,
 	SLOW_PACK_US = 1000000,
 	REST_PER_PACK = 3,      /* packing takes a quarter of the time, unless it is behind */
 	FAILURES_TO_SWITCH = 2, /* to another member for the copy */
@@ -124,6 +125,7 @@ struct copy_keeper {
 	size_t position;            /* of the survey */
 	const struct home *packing; /* or NULL */
 	int64_t rested_us;          /* when the rest after the latest packs is over */
+	int64_t backup_us;          /* a backup wants the changes from before then */
 	unsigned writes;
 	unsigned handovers;
 	bool is_adopting; /* one orphan at a time, because users wait for the same queue */
@@ -719,6 +721,17 @@ static enum pack_kind kind_of(const struct home *home)
 	return home_owner_is_user(home->name.owner) ? PACK_KIND_USER : PACK_KIND_CLUSTER;
 }
 
+static bool is_wanted_for_backup(const struct home *home)
+{
+	const int64_t backup_us = home->keeper->backup_us;
+	/* A survey finds a home a moment after it has got its first files. */
+	const bool is_new = home->schedule.packed_us == 0 &&
+	                    home->schedule.changed_us < backup_us + SURVEY_DELAY_US;
+
+	return has_entry(home) && backup_us != 0 &&
+	       (is_new || home->schedule.changed_us < backup_us);
+}
+
 static bool needs_pack(struct home *home)
 {
 	const struct copy_keeper *keeper = home->keeper;
@@ -733,8 +746,10 @@ static bool needs_pack(struct home *home)
 		return !home->is_final;
 	if (home->handover != HANDOVER_OPEN)
 		return false;
-	if (urgency != COPY_DUE_BETWEEN_CALLS)
-		return urgency == COPY_DUE;
+	if (urgency == COPY_DUE)
+		return true;
+	if (urgency == COPY_NOT_DUE && !is_wanted_for_backup(home))
+		return false;
 	/* Short rests add up, because they can end only with a tick. */
 	if (!is_behind && keeper->rested_us - now > keeper->period_us / 60)
 		return false;
@@ -1218,6 +1233,20 @@ bool copy_keeper_may_release(const struct copy_keeper *keeper, const struct home
 	return row.copy.disk != disk && row.copy.disk == home->copy.place.disk &&
 	       !home_table_is_gone(keeper->table, row.copy.disk) &&
 	       !copy_version_is_newer(version, home->copy.newest);
+}
+
+struct copy_backlog copy_keeper_prepare_backup(struct copy_keeper *keeper, int64_t began_us)
+{
+	struct copy_backlog backlog = {0};
+
+	keeper->backup_us = MAX(keeper->backup_us, began_us);
+	QUEUE_EACH (const struct home, home, &keeper->homes, link) {
+		if (!is_wanted_for_backup(home))
+			continue;
+		backlog.homes++;
+		backlog.is_shrinking |= home->packing.count == 0;
+	}
+	return backlog;
 }
 
 struct copy_counts copy_keeper_count(const struct copy_keeper *keeper)

@@ -69,6 +69,8 @@ bool copy_keeper_may_release(const struct copy_keeper *keeper, const struct home
 bool copy_keeper_has_other_disk(const struct copy_keeper *keeper, uint64_t disk, bool must_serve);
 /* Return whether a member that stays has this node's disk too. */
 bool copy_keeper_shares_disk(const struct copy_keeper *keeper);
+/* See copies_prepare_backup(). It knows only the homes that a survey has found. */
+struct copy_backlog copy_keeper_prepare_backup(struct copy_keeper *keeper, int64_t began_us);
 /* Count the homes, in time linear in their number. */
 struct copy_counts copy_keeper_count(const struct copy_keeper *keeper);
 

@@ -298,6 +298,23 @@ enum copy_access copies_find_access(const struct gateway *gw, const struct provi
 	return copy_keeper_find_access(gw->copies->keeper, &name);
 }
 
+struct copy_backlog copies_prepare_backup(struct gateway *gw, int64_t age_us)
+{
+	const struct copy_service *service = gw->copies;
+	struct copy_backlog backlog = {0};
+	int64_t began_us;
+	bool may_lack_rows;
+
+	if (service == NULL || !is_ready(service))
+		return backlog;
+	began_us = now_us(service) - age_us;
+	may_lack_rows = service->surveyed_us < began_us &&
+	                service->changes != home_table_count_changes(service->table);
+	backlog = copy_keeper_prepare_backup(service->keeper, began_us);
+	backlog.is_shrinking |= may_lack_rows || copy_keeper_is_surveying(service->keeper);
+	return backlog;
+}
+
 struct copy_counts copies_count(const struct gateway *gw)
 {
 	return gw->copies == NULL ? (struct copy_counts){0} : copy_keeper_count(gw->copies->keeper);

@@ -67,6 +67,16 @@ enum copy_access copies_find_access(const struct gateway *gw, const struct provi
 /* Return the Unix time at which this node's copy of a home was packed, or 0 if it has none. */
 int64_t copies_find_time(const struct gateway *gw, const struct home_row *row);
 
+/* The homes on this node with changes that a backup would lack. */
+struct copy_backlog {
+	uint64_t homes;
+	bool is_shrinking; /* it is worth asking again */
+};
+
+/* Pack the homes that have changes from before a backup, which began age_us ago, as soon as they
+ * have no call. Returns those that remain. */
+struct copy_backlog copies_prepare_backup(struct gateway *gw, int64_t age_us);
+
 /* The homes on this node. It is the payload of TO_NODE_COPY_COUNTS. */
 struct copy_counts {
 	uint64_t homes; /* with files; without those of "shared" servers */

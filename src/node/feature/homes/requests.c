@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
@@ -175,6 +176,15 @@ static json_t *poll_census(struct gateway *gw, const json_t *query)
 	return copies_poll_census(gw, json_get_str(query, "member"), auth_list_principals);
 }
 
+static json_t *prepare_backup(struct gateway *gw, const json_t *query)
+{
+	const int64_t age_ms = MIN(MAX(json_get_int(query, "age_ms"), 0), INT32_MAX);
+	const struct copy_backlog backlog = copies_prepare_backup(gw, age_ms * 1000);
+
+	return json_pack("{s:I, s:b}", "homes", (json_int_t)backlog.homes, "is_shrinking",
+	                 backlog.is_shrinking);
+}
+
 static json_t *prolong_handover(struct gateway *gw, const json_t *)
 {
 	copies_prolong_handover(gw);
@@ -264,6 +274,7 @@ static const struct operation {
     {HOMES_RECORDS, .answer = read_records},
     {HOMES_COPIES, .answer = read_copies},
     {HOMES_COUNTS, .answer = read_counts},
+    {HOMES_PREPARE_BACKUP, .answer = prepare_backup},
     {HOMES_HAND_OVER, .answer = hand_over},
     {HOMES_CENSUS, .answer = poll_census},
     {HOMES_PROLONG_HANDOVER, .answer = prolong_handover},

@@ -25,6 +25,8 @@ struct frontend_request;
 /* Returns the fields of struct copy_counts, and in "larger" the users who have a larger home set
  * aside here. */
 #define HOMES_COUNTS "counts"
+/* Returns the fields of copies_prepare_backup() for "age_ms". */
+#define HOMES_PREPARE_BACKUP "prepare_backup"
 /* Returns copies_hand_over(). */
 #define HOMES_HAND_OVER "hand_over"
 /* Returns copies_poll_census() for "member". */
