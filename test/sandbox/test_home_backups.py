@@ -138,7 +138,9 @@ def test_all_disks_of_three_members(tmp_path):
         first, *others = lab.serve("u", "c", "s").nodes
         users = populate(lab)
         backups = [back_up(node, tmp_path / node.name)[0] for node in lab.nodes]
-        options = [word for backup in backups for word in ("--packs", backup.parent)]
+        (packs,) = backups[0].parent.glob("*.packs")
+        directories = f"{packs}/", *(backup.parent for backup in backups[1:])
+        options = [word for directory in directories for word in ("--packs", directory)]
         lose_disks(lab)
         first.settings["ERLMCP_UPSTREAM_HOME_DIR"] = f"{first.data}/moved"
 

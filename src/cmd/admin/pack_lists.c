@@ -21,6 +21,11 @@ enum { LINE_BYTES_MAX = 1024 };
 
 char *pack_lists_directory(const char *backups, uint64_t cluster_id)
 {
+	char pattern[sizeof "?(*/)0123456789abcdef.packs*(/)"];
+
+	(void)snprintf(pattern, sizeof pattern, "?(*/)%016" PRIx64 ".packs*(/)", cluster_id);
+	if (fnmatch(pattern, backups, FNM_EXTMATCH) == 0)
+		return xstrdup(backups);
 	return xasprintf("%s/%016" PRIx64 ".packs", backups, cluster_id);
 }
 

@@ -17,7 +17,8 @@
 
 #include "lib/base/json.h"
 
-/* Return the path of a cluster's packs in a directory of backups. The caller frees it. */
+/* Return the path of a cluster's packs in a directory of backups, or that path itself if it already
+ * names them. The caller frees it. */
 char *pack_lists_directory(const char *backups, uint64_t cluster_id);
 
 /* Append the lists in such a directory, which need not exist, to an array. Each is an object with
