@@ -34,8 +34,8 @@ disk_lib = static_library('erlmcp_sim_disk', 'environment/chunks.c', 'environmen
 disk_dep = declare_dependency(link_with: disk_lib, include_directories: [src_inc, sim_inc],
   dependencies: [base_dep, raft_dep])
 # environment/ defines the I/O functions that frontend/ and upstream/ need, so the real ones are not
-# linked.
+# linked. Its library is linked whole, because a linker would otherwise choose by the order of use.
 sim_deps = [disk_dep, upstream_oauth_dep, lin_dep, dist_dep, replica_dep, gateway_dep, raft_dep, xxhash_dep]
 sim_world_lib = static_library('erlmcp_sim', sim_src, include_directories: [src_inc, sim_inc], dependencies: sim_deps)
-sim_dep = declare_dependency(link_with: sim_world_lib, include_directories: [src_inc, sim_inc], dependencies: sim_deps)
+sim_dep = declare_dependency(link_whole: sim_world_lib, include_directories: [src_inc, sim_inc], dependencies: sim_deps)
 sim_exe = executable('sim', 'main.c', 'stats.c', dependencies: sim_dep)

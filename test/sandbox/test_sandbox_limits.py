@@ -1,5 +1,6 @@
 """What a sandboxed upstream can read and use up, and how denials are explained. See doc/guides/sandbox.md."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -232,9 +233,18 @@ def test_disk_quota():
         )
         alice = team.User(node, "alice").initialize()
 
+        def count_packed_bytes():
+            total = 0
+            for pack in pathlib.Path(f"/proc/{node.pid()}/root{homes}").glob(".packs/*"):
+                with contextlib.suppress(FileNotFoundError):
+                    total += pack.stat().st_size
+            return total
+
         def is_freed():
+            """Alice's files stay, and so does their pack."""
             usage = os.statvfs(f"/proc/{node.pid()}/root{homes}")
-            return usage.f_bavail > usage.f_blocks * 0.9 and usage.f_ffree > usage.f_files * 0.9
+            blocks = usage.f_bavail + count_packed_bytes() // usage.f_frsize
+            return blocks > usage.f_blocks * 0.9 and usage.f_ffree > usage.f_files * 0.9
 
         mine = alice.call(
             "a_run", code="open('mine', 'wb').write(bytes(1 << 20)); result = os.getpid()"
@@ -271,6 +281,8 @@ def test_disk_quota():
         assert lab.log.grep(
             "a: killed because its user exceeded the disk quota.* inodes in upstream_home_dir"
         )
+
+        wait_until(lambda: count_packed_bytes() < 2 << 20, 240, "no pack is about to free space")
 
         # What cannot be traced stops everyone, and does so again although the reserve of 4 MiB was not restored.
         for kept in 3 << 20, 1 << 20:
