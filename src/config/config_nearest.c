@@ -83,11 +83,11 @@ bool config_is_unknown_variable(const char *name, const char *value)
 {
 	/* The programs, the manual, the scripts and the Compose files use these. */
 	static const char *const not_settings[] = {
-	    "ERLMCP_CONTAINER",    "ERLMCP_DIR",        "ERLMCP_INSTALLING", "ERLMCP_KEY",
-	    "ERLMCP_NAMESPACE",    "ERLMCP_NETWORK",    "ERLMCP_OBSERVER",   "ERLMCP_POD",
-	    "ERLMCP_PORT",         "ERLMCP_PROGRAM",    "ERLMCP_ROOT",       "ERLMCP_SCALE_WAIT",
-	    "ERLMCP_STATEFUL_SET", "ERLMCP_SYS_CONFIG", "ERLMCP_VERSION",    "ERLMCP_VICTIM",
-	    "ERLMCP_VM_ARGS"};
+	    "ERLMCP_CONTAINER",     "ERLMCP_DIR",          "ERLMCP_INSTALLING", "ERLMCP_KEY",
+	    "ERLMCP_NAMESPACE",     "ERLMCP_NETWORK",      "ERLMCP_OBSERVER",   "ERLMCP_POD",
+	    "ERLMCP_PORT",          "ERLMCP_PROGRAM",      "ERLMCP_ROOT",       "ERLMCP_SCALE_WAIT",
+	    "ERLMCP_SKIP_HANDOVER", "ERLMCP_STATEFUL_SET", "ERLMCP_SYS_CONFIG", "ERLMCP_VERSION",
+	    "ERLMCP_VICTIM",        "ERLMCP_VM_ARGS"};
 
 	if (!text_starts_with(name, "ERLMCP_") || value[0] == '\0' || config_find_env(name) >= 0)
 		return false;
