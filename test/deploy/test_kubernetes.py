@@ -499,6 +499,7 @@ def test_default_audit_log(size, n_bytes, given):
     assert 0 <= min(fitting, 100 << 20) - int(config["audit_log_file_bytes"]) < 1024
 
 
+@pytest.mark.needs("third-party program")
 def test_replicas_only():
     """scaling changes nothing but spec.replicas and the Job, so it restarts no pod and has one owner"""
     three, five = (
