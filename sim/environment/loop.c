@@ -82,6 +82,12 @@ void loop_thread_send_urgent_to_parent(struct loop_thread *t, struct mailbox_mes
 	loop_thread_send_to_parent(t, msg);
 }
 
+/* A simulated wakeup costs nothing. */
+void loop_thread_leave_for_parent(struct loop_thread *t, struct mailbox_message *msg)
+{
+	loop_thread_send_to_parent(t, msg);
+}
+
 /* The simulated parent never runs during a callback of the thread. */
 void loop_thread_hold_wakeups(struct loop_thread *t, bool holds)
 {

@@ -187,21 +187,29 @@ static void prepare_attempt(struct gateway_call *call)
 	}
 }
 
-/* Send the call to call->owner and enter CALL_FORWARDED. */
+/* Send the call to call->owner and enter CALL_FORWARDED.
+ *
+ * Following the journal monitors the owner. That request shares a wakeup of the replica with the
+ * forwarded one, which is cheaper than a timer. An owner that seems lost gets time to respond. */
 static void forward_request(struct gateway_call *call)
 {
+	struct frontend *f = call->gateway->frontend;
+
 	gateway_call_enter(call, CALL_FORWARDED);
 	if (call->replication == CALL_LOCAL)
 		prepare_attempt(call);
 	if (call->forward.epoch != call->owner.epoch)
 		call->forward.declined = 0;
 	call->forward.epoch = call->owner.epoch;
+	frontend_begin_writes(f);
 	if (!forward_send_request(call))
 		gateway_call_retry_later(call);
-	if (call->replication == CALL_LOCAL && call->forward.declined == 0)
+	if (call->replication == CALL_LOCAL && call->forward.declined == 0 &&
+	    !frontend_process_is_available(f, call->owner.process))
 		gateway_call_start_timer(call);
 	else
 		gateway_call_follow_journal(call);
+	frontend_end_writes(f);
 }
 
 /* Pass the call on to call->owner, which is another node. */

@@ -43,7 +43,8 @@ struct loop_thread {
 	struct channel inbox; /* messages to the thread */
 	struct channel outbox;
 	atomic_bool stopping;
-	bool holds_wakeups; /* of the parent; used only by the thread */
+	bool holds_wakeups; /* of the parent; used only by the thread, as is the next */
+	bool owes_wakeup;   /* the outbox may have a message for which the parent was not woken */
 };
 
 static bool waker_init(struct waker *w, uv_loop_t *loop, struct loop_thread *t, uv_poll_cb cb)
@@ -70,12 +71,21 @@ static void waker_reset(const struct waker *w)
 	(void)eventfd_read(w->fd, &count);
 }
 
+static void send_owed_wakeup(struct loop_thread *t)
+{
+	if (!t->owes_wakeup || t->holds_wakeups)
+		return;
+	t->owes_wakeup = false;
+	waker_wake(&t->parent_waker);
+}
+
 static void on_tick(uv_timer_t *timer)
 {
-	const struct loop_thread *t = timer->data;
+	struct loop_thread *t = timer->data;
 
 	hang_watch_progress();
 	t->ops.on_tick(t->ops.arg);
+	send_owed_wakeup(t);
 }
 
 static uint32_t wrapping_now_ms(void)
@@ -83,12 +93,17 @@ static uint32_t wrapping_now_ms(void)
 	return (uint32_t)(uv_hrtime() / 1000000);
 }
 
-/* If receiver is NULL, the caller must wake it later. */
+/* Returns true if the receiver must be woken. */
+static bool push_message(struct lane *lane, struct mailbox_message *msg)
+{
+	msg->sent_ms = wrapping_now_ms();
+	return mailbox_push(&lane->mailbox, msg);
+}
+
 static void send_message(struct lane *lane, const struct waker *receiver,
                          struct mailbox_message *msg)
 {
-	msg->sent_ms = wrapping_now_ms();
-	if (mailbox_push(&lane->mailbox, msg) && receiver != NULL)
+	if (push_message(lane, msg))
 		waker_wake(receiver);
 }
 
@@ -277,16 +292,22 @@ void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg)
 	send_message(&t->inbox.ordinary, &t->waker, msg);
 }
 
+void loop_thread_leave_for_parent(struct loop_thread *t, struct mailbox_message *msg)
+{
+	if (push_message(&t->outbox.ordinary, msg))
+		t->owes_wakeup = true;
+}
+
 void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg)
 {
-	send_message(&t->outbox.ordinary, t->holds_wakeups ? NULL : &t->parent_waker, msg);
+	loop_thread_leave_for_parent(t, msg);
+	send_owed_wakeup(t);
 }
 
 void loop_thread_hold_wakeups(struct loop_thread *t, bool holds)
 {
 	t->holds_wakeups = holds;
-	if (!holds)
-		waker_wake(&t->parent_waker);
+	send_owed_wakeup(t);
 }
 
 void loop_thread_send_urgent(struct loop_thread *t, struct mailbox_message *msg)

@@ -49,6 +49,10 @@ void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg);
 /* Send a message from the thread to its parent loop. Takes ownership of msg. */
 void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg);
 
+/* Like loop_thread_send_to_parent(), and in order with those messages, but without waking the
+ * parent. It receives msg with the next of them, or after the thread's next tick. */
+void loop_thread_leave_for_parent(struct loop_thread *t, struct mailbox_message *msg);
+
 /* While `holds` is set, messages to the parent do not wake it, so that it usually receives them
  * together. Call it on the thread, and end the hold before returning to its loop. */
 void loop_thread_hold_wakeups(struct loop_thread *t, bool holds);

@@ -115,6 +115,46 @@ TEST(no_message_is_lost_when_processed_one_at_a_time)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
+/* Leave ten replies. For an odd message, also send one. */
+static struct mailbox_message *leave_replies(void *arg, struct mailbox_message *oldest)
+{
+	struct mailbox_message *rest = oldest->next;
+	struct fixture *p = arg;
+	const bool sends = CONTAINER_OF(oldest, struct numbered_message, message)->n % 2 == 1;
+
+	free(oldest);
+	for (unsigned i = 0; i < 10; i++)
+		post_numbered(loop_thread_leave_for_parent, p->thread, p->sent++);
+	if (sends)
+		post_numbered(loop_thread_send_to_parent, p->thread, p->sent++);
+	return rest;
+}
+
+TEST(left_messages_arrive_in_order_with_or_without_a_later_one)
+{
+	struct fixture p = {.sent = 0};
+	const struct loop_thread_ops ops = {.arg = &p,
+	                                    .open = on_open,
+	                                    .on_thread_messages = leave_replies,
+	                                    .on_tick = on_tick,
+	                                    .close = on_close,
+	                                    .on_parent_messages = on_reply};
+	unsigned expected = 0;
+	uv_loop_t loop;
+
+	assert_int_equal(uv_loop_init(&loop), 0);
+	assert_int_equal(loop_thread_start(&loop, &ops, &p.thread), ST_OK);
+	for (unsigned i = 0; i < 4; i++) {
+		post_numbered(loop_thread_send, p.thread, i);
+		expected += 10 + i % 2;
+		while (p.received < expected)
+			(void)uv_run(&loop, UV_RUN_ONCE);
+	}
+	assert_true(loop_thread_stop(p.thread));
+	(void)uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+}
+
 static bool drain(void *arg)
 {
 	struct fixture *p = arg;
