@@ -36,7 +36,7 @@ enum {
 
 /* The defaults of heartbeat_ms, of election_ms and detection_ms, and of peer_idle_timeout_ms. */
 enum {
-	SIM_DEFAULT_HEARTBEAT_MS = 25,
+	SIM_DEFAULT_HEARTBEAT_MS = 50,
 	SIM_DEFAULT_ELECTION_MS = 1000,
 	SIM_DEFAULT_PEER_IDLE_TIMEOUT_MS = 3000,
 	SIM_SHORT_PEER_IDLE_TIMEOUT_MS = 2000, /* in the other schedules */

@@ -170,7 +170,7 @@ static const struct config_key core_keys[] = {
 	  .max = PORT_MAX, .default_value = "4369", .env = "ERL_EPMD_PORT", .unit = "port",
 	  .help = "EPMD port on this machine and on those of the other members. 0 disables EPMD; all members must then listen on the same port (dist_listen_min)." },
 	{ .name = "heartbeat_ms", .type = CONFIG_INT, .offset = FIELD(heartbeat_ms), .min = 5,
-	  .max = 1000, .default_value = "25", .env = "ERLMCP_HEARTBEAT_MS", .unit = "milliseconds",
+	  .max = 1000, .default_value = "50", .env = "ERLMCP_HEARTBEAT_MS", .unit = "milliseconds",
 	  .help = "Interval of heartbeats between members. Should be at most a tenth of election_ms, so that TCP can retransmit a lost heartbeat in time." },
 	{ .name = "detection_ms", .type = CONFIG_INT, .offset = FIELD(detection_ms), .min = 50,
 	  .max = 30000, .default_value = "1000", .env = "ERLMCP_DETECTION_MS", .unit = "milliseconds",

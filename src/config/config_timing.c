@@ -125,8 +125,6 @@ static void derive_unset(struct config *c)
 	derive(c, "detection_ms",
 	       at_most(v->election_ms, explicit_or(c, "peer_idle_timeout_ms", UINT32_MAX)));
 	derive(c, "peer_idle_timeout_ms", at_least(v->peer_idle_timeout_ms, 3 * v->detection_ms));
-	derive(c, "heartbeat_ms",
-	       at_most(v->heartbeat_ms, at_most(v->election_ms, v->detection_ms) / 10));
 }
 
 static void report_violation(struct config *c, const struct timing_rule *rule)
@@ -141,9 +139,13 @@ static void report_violation(struct config *c, const struct timing_rule *rule)
 
 void config_resolve_timing(struct config *c)
 {
-	if (!has_conflict(c))
-		return;
-	derive_unset(c);
+	const struct node_config *v = &c->values;
+
+	if (has_conflict(c))
+		derive_unset(c);
+	/* The rules accept fewer heartbeats per timeout than is advisable. */
+	derive(c, "heartbeat_ms",
+	       at_most(v->heartbeat_ms, at_most(v->election_ms, v->detection_ms) / 10));
 	for (size_t i = 0; i < ARRAY_LEN(timing_rules); i++) {
 		if (is_violated(c, &timing_rules[i]))
 			report_violation(c, &timing_rules[i]);

@@ -39,7 +39,7 @@ CALM_S = 2
 CALM_MAX_S = 20
 CALM_STALL_S = 0.15
 # Long enough that a stall of 1.5 s on a busy machine is not mistaken for a partition.
-# The heartbeats slow down by the same factor, which halves the CPU time of a waiting cluster.
+# The heartbeats slow down less, so that 40 of them fit in a timeout.
 RELAXED_TIMEOUTS = {
     "ERLMCP_HEARTBEAT_MS": "75",
     "ERLMCP_DETECTION_MS": "3000",

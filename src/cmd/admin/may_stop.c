@@ -17,7 +17,7 @@
 
 enum {
 	REQUEST_TIMEOUT_MS = 5000,
-	LATE_MS = 100,           /* several heartbeats; a longer gap suggests a failing member */
+	LATE_MS = 100,           /* two heartbeats; a longer gap suggests a failing member */
 	RETRY_INTERVAL_MS = 100, /* while a member's heartbeat is late */
 	RETRIES_MAX = 20,        /* enough for that member to respond or time out */
 	WAIT_POLL_MS = 1000,     /* polling interval of --wait */

@@ -5,7 +5,7 @@
 enum {
 	/* Maximum bytes per socket read: a few hundred small messages, or four fragments. */
 	NET_READ_MAX = 64 * 1024,
-	/* Minimum TCP retransmission timeout, slightly longer than one heartbeat interval. */
+	/* Minimum TCP retransmission timeout, shorter than one heartbeat interval. */
 	NET_RTO_MIN_US = 30000,
 	/* Maximum TCP retransmission timeout. This is the lowest value the kernel accepts. */
 	NET_RTO_MAX_MS = 1000,

@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -597,7 +598,7 @@ static const struct {
 	int initial;
 	int min;
 	int max;
-} timings[TIMINGS] = {{"heartbeat_ms", 25, 5, 1000},
+} timings[TIMINGS] = {{"heartbeat_ms", 50, 5, 1000},
                       {"detection_ms", 1000, 50, 30000},
                       {"peer_idle_timeout_ms", 3000, 200, 60000},
                       {"election_ms", 1000, 50, 30000},
@@ -661,20 +662,20 @@ TEST(one_timing_setting_derives_the_others)
 		int setting;
 		int expected[TIMINGS];
 	} cases[] = {
-	    {ELECTION, {25, 2000, 6000, 2000, 2000, 10}},
+	    {ELECTION, {50, 2000, 6000, 2000, 2000, 10}},
 	    {ELECTION, {10, 100, 3000, 100, 1000, 10}},
-	    {ELECTION, {25, 500, 3000, 500, 1000, 10}},
-	    {DETECTION, {25, 4000, 12000, 1000, 1000, 10}},
+	    {ELECTION, {50, 500, 3000, 500, 1000, 10}},
+	    {DETECTION, {50, 4000, 12000, 1000, 1000, 10}},
 	    {DETECTION, {25, 250, 3000, 1000, 1000, 10}},
 	    {DETECTION, {5, 50, 3000, 1000, 1000, 10}}, /* the lease stays as long */
 	    {HEARTBEAT, {200, 1000, 3000, 1000, 1000, 10}},
 	    {HEARTBEAT, {500, 5000, 15000, 5000, 5000, 10}},
 	    {IDLE, {20, 200, 200, 1000, 1000, 10}},
-	    {IDLE, {25, 750, 750, 1000, 1000, 10}},
+	    {IDLE, {50, 750, 750, 1000, 1000, 10}},
 	    {ELECTION_MAX, {10, 100, 3000, 100, 100, 10}},
 	    {ELECTION_MAX,
-	     {25, 500, 3000, 500, 500, 10}}, /* an existing cluster with a low limit */
-	    {GUARD, {25, 2400, 7200, 2400, 2400, 600}},
+	     {50, 500, 3000, 500, 500, 10}}, /* an existing cluster with a low limit */
+	    {GUARD, {50, 2400, 7200, 2400, 2400, 600}},
 	};
 	static struct config_fixture s;
 
@@ -713,9 +714,12 @@ static void check_timing(const int given[TIMINGS])
 	assert_int_equal(st == ST_OK, timing_is_valid(got));
 	if (given[DETECTION] == UNSET)
 		assert_true(got[DETECTION] <= got[ELECTION]);
-	if (timing_is_valid(before) &&
-	    (given[DETECTION] != UNSET || before[DETECTION] <= before[ELECTION]))
-		assert_memory_equal(got, before, sizeof got);
+	if (!timing_is_valid(before) ||
+	    (given[DETECTION] == UNSET && before[DETECTION] > before[ELECTION]))
+		return;
+	if (given[HEARTBEAT] == UNSET)
+		before[HEARTBEAT] = MIN(before[HEARTBEAT], MIN(got[DETECTION], got[ELECTION]) / 10);
+	assert_memory_equal(got, before, sizeof got);
 }
 
 /* Every combination of the ends of each range and of values on both sides of each rule. */
