@@ -67,7 +67,7 @@ static void send_unverifiable(struct mcp_request *request)
 	                                    .advice = "try another node",
 	                                    .retry_after_s = 1};
 
-	(void)snprintf(cause, sizeof cause, "cannot verify the credential: %s",
+	(void)snprintf(cause, sizeof cause, "the credential cannot be verified: %s",
 	               request->auth.reason);
 	rejection_send(request, NULL, &rejection);
 }

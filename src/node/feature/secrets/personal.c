@@ -278,7 +278,7 @@ static void report_failure(struct user_credential_request *request, enum status 
 		                "this node lacks the key that decrypts your token");
 		error_set_fix(&error, "ask an operator to check the alarm secrets_key");
 	} else {
-		(void)error_set(&error, ST_AGAIN, "cannot read your token: %s", status_text(st));
+		(void)error_set(&error, ST_AGAIN, "your token cannot be read: %s", status_text(st));
 		error_set_fix(&error, "retry later");
 	}
 	request->done(request, NULL, &error);

@@ -471,7 +471,7 @@ static void fail_lookup(struct lookup *lookup, enum status st)
 	else
 		(void)error_set(
 		    &error, st,
-		    "cannot obtain your access token: %s. Your account is still connected",
+		    "your access token cannot be obtained: %s. Your account is still connected",
 		    must_wait ? "the server's login provider asks to wait"
 		              : explain_failed_lookup(st));
 	if (must_wait)
