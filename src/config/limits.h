@@ -15,7 +15,6 @@ enum {
 	VMARGS_WORDS_MAX = 4096,       /* words in one vm.args file */
 	LOG_LINE_MAX = 4096,           /* PIPE_BUF, so that writes to a pipe are atomic */
 	LOG_FILES_MAX = 100,           /* rotated log files kept */
-	ALARMS_MAX = 32,               /* alarms shown in status output */
 };
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/array.h"
 #include "node/metrics/node_metrics.h"
 #include "node/node_internal.h"
@@ -229,8 +230,9 @@ static void raise_alarm(struct node *n, const struct core_event *ev)
 {
 	struct active_alarm *a;
 
-	if (find_alarm(n, ev) < n->n_alarms || n->n_alarms == ALARMS_MAX)
-		return; /* the caller still logs and records it */
+	if (find_alarm(n, ev) < n->n_alarms)
+		return;
+	n->alarms = xreallocarray(n->alarms, n->n_alarms + 1, sizeof *a);
 	a = &n->alarms[n->n_alarms++];
 	/* Peers receive only the first few alarms, and `cluster status` depends on this one. */
 	if (ev->alarm == ALARM_HTTP_STALLED) {

@@ -445,6 +445,7 @@ static void node_free(struct node *n)
 	recorder_close(n->recorder);
 	identity_file_close(&n->identity);
 	free(n->decision);
+	free(n->alarms);
 	json_decref(n->catalog_status);
 	frontend_free(n->frontend);
 	node_close_mcp(n);

@@ -122,11 +122,9 @@ struct node {
 	struct upstream_stats *upstream_stats; /* per-upstream statistics; owned */
 	size_t n_upstreams;
 	uint64_t last_update_ticket; /* of `erlmcp-admin upstreams update` */
-	uint32_t upstream_down;      /* identifies the subject of ALARM_UPSTREAM, or is 0 */
-	uint32_t upstream_failing;   /* likewise for ALARM_UPSTREAM_FAILING */
 	int64_t sync_checked_us;     /* last check of member catch-up after a partition */
 	int64_t render_us;           /* how long the last scrape took */
-	struct active_alarm alarms[ALARMS_MAX];
+	struct active_alarm *alarms; /* owned */
 	size_t n_alarms;
 	int64_t cpu_us;     /* node_cpu_us() at the last member report */
 	int64_t paused_ms;  /* length of the last process stall, or 0 */

@@ -699,8 +699,7 @@ static bool is_error_code(const char *text, size_t offset)
 	return false;
 }
 
-/* The same error of an upstream has other durations, counts, times and PIDs on each node.
- * alarmKey() in node/feature/dashboard/summary.js has the same rule. */
+/* The same error of an upstream has other durations, counts, times and PIDs on each node. */
 static bool alarm_matches(const json_t *alarm, const char *other)
 {
 	static const char digits[] = "0123456789";
@@ -710,6 +709,8 @@ static bool alarm_matches(const json_t *alarm, const char *other)
 
 	if (strncmp(text, other, len + 1) != 0)
 		return false;
+	if (strcmp(json_get_str(alarm, "word"), "upstream_failing") == 0)
+		return true; /* each node quotes another of its calls */
 	text += len;
 	other += len;
 	while (*text != '\0' && *text == *other) {

@@ -22,7 +22,7 @@ struct explain_scratch {
 	struct cluster_status status;
 	struct raft_view raft;
 	struct cluster_config settings;
-	struct status_alarm alarms[ALARMS_MAX];
+	struct status_alarm alarms[]; /* one for each of the node's */
 };
 
 void node_save_transition(struct node *n, const struct core_event *ev)
@@ -41,7 +41,7 @@ void node_save_transition(struct node *n, const struct core_event *ev)
 
 void node_explain_json(struct node *n, struct buf *b)
 {
-	struct explain_scratch *s = xcalloc(1, sizeof *s);
+	struct explain_scratch *s = xcalloc(1, sizeof *s + n->n_alarms * sizeof s->alarms[0]);
 	json_auto_t *link_errors = link_watch_errors(n);
 	struct explain_context ctx = {
 	    .node = n->config->node_name,

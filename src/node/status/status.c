@@ -20,8 +20,8 @@
 struct status_sample {
 	struct cluster_status cluster;
 	struct raft_view raft;
-	struct status_alarm alarms[ALARMS_MAX];
 	struct metrics_limit limits[METRICS_LIMITS_MAX];
+	struct status_alarm alarms[]; /* one for each of the node's */
 };
 
 /* Write a warning to ret and return true if ERLMCP_QUORUM_SIZE or the seeds do not fit the cluster.
@@ -94,7 +94,7 @@ static void sample_alarms(const struct node *n, struct status_sample *s, struct 
 
 void node_status_json(struct node *n, struct buf *b)
 {
-	struct status_sample *s = xcalloc(1, sizeof *s);
+	struct status_sample *s = xcalloc(1, sizeof *s + n->n_alarms * sizeof s->alarms[0]);
 	const struct store *store = core_store(n->core);
 	struct consistency_stats totals;
 	struct replica_progress sync;

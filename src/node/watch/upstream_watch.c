@@ -4,14 +4,14 @@
 
 #include <stdio.h>
 
-#include "lib/base/principal.h"
 #include "node/node_internal.h"
 
 enum { ALARM_DELAY_MS = 10000 }; /* allows recovery from a crash or a slow network */
 
 /* The upstreams to which one alarm applies. */
 struct affected {
-	const struct upstream_stats *first; /* NULL if there is none */
+	const struct upstream_stats *first; /* the one that has been so for longest, or NULL */
+	int64_t age_ms;                     /* of its problem */
 	size_t n;
 };
 
@@ -29,21 +29,22 @@ static void describe(enum alarm alarm, struct affected affected, char ret[ALARM_
 	               alarm == ALARM_UPSTREAM ? u->last_error : u->failing_cause, u->name, others);
 }
 
-/* Make the alarm name the first affected upstream, or clear it. *subject is the one it names now.
- */
-static void set_alarm(struct node *n, enum alarm alarm, struct affected affected, uint32_t *subject)
+static void add_affected(struct affected *affected, const struct upstream_stats *u, int64_t age_ms)
 {
-	const uint32_t wanted =
-	    affected.first == NULL ? 0 : principal_name_hash(affected.first->name) | 1;
+	if (affected->n++ > 0 && age_ms <= affected->age_ms)
+		return;
+	affected->first = u;
+	affected->age_ms = age_ms;
+}
+
+/* The alarm lasts while any upstream is affected; only its text follows the changes. */
+static void set_alarm(struct node *n, enum alarm alarm, struct affected affected)
+{
 	char detail[ALARM_TEXT_MAX];
 
-	if (*subject != wanted)
-		node_set_alarm(n, alarm, NULL);
-	*subject = wanted;
-	if (affected.first == NULL)
-		return;
-	describe(alarm, affected, detail);
-	node_set_alarm(n, alarm, detail);
+	if (affected.n > 0)
+		describe(alarm, affected, detail);
+	node_set_alarm(n, alarm, affected.n > 0 ? detail : NULL);
 }
 
 void upstream_watch_update(struct node *n)
@@ -51,14 +52,14 @@ void upstream_watch_update(struct node *n)
 	struct affected down = {0};
 	struct affected failing = {0};
 
-	for (size_t i = n->n_upstreams; i-- > 0;) {
+	for (size_t i = 0; i < n->n_upstreams; i++) {
 		const struct upstream_stats *u = &n->upstream_stats[i];
 
 		if (u->state == UPSTREAM_FAILED && u->state_age_ms >= ALARM_DELAY_MS)
-			down = (struct affected){u, down.n + 1};
+			add_affected(&down, u, u->state_age_ms);
 		else if (u->failing_ms >= ALARM_DELAY_MS)
-			failing = (struct affected){u, failing.n + 1};
+			add_affected(&failing, u, u->failing_ms);
 	}
-	set_alarm(n, ALARM_UPSTREAM, down, &n->upstream_down);
-	set_alarm(n, ALARM_UPSTREAM_FAILING, failing, &n->upstream_failing);
+	set_alarm(n, ALARM_UPSTREAM, down);
+	set_alarm(n, ALARM_UPSTREAM_FAILING, failing);
 }
