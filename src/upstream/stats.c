@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/base/array.h"
 #include "mcp/catalog.h"
@@ -14,6 +15,7 @@
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/health.h"
 #include "upstream/diagnostics/output.h"
+#include "upstream/instance/calls.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
 #include "upstream/package/package.h"
@@ -42,6 +44,7 @@ static bool count_instances(const struct upstream *up, struct upstream_stats *st
 {
 	const struct queue *const queues[] = {&up->awake, &up->dozing};
 	bool any_ready = up->n_sleeping_ready > 0;
+	struct call_survey survey = {0};
 
 	stats->processes = stats->clients = (unsigned)up->n_sleeping_ready;
 	for (size_t i = 0; i < ARRAY_LEN(queues); i++) {
@@ -50,10 +53,34 @@ static bool count_instances(const struct upstream *up, struct upstream_stats *st
 			stats->processes += instance_is_running(inst);
 			stats->clients +=
 			    inst->role == INSTANCE_ASSIGNED && instance_is_running(inst);
-			stats->calls += (unsigned)queue_length(&inst->calls);
+			instance_survey_calls(inst, &survey);
 		}
 	}
+	stats->calls = survey.calls;
+	stats->oldest_call_ms = survey.oldest_call_ms;
+	stats->stalled_calls = survey.stalled_calls;
+	stats->stalled_ms = survey.stalled_ms;
+	if (survey.stalled_request_id != NULL)
+		(void)snprintf(stats->stalled_request_id, sizeof stats->stalled_request_id, "%s",
+		               survey.stalled_request_id);
 	return any_ready;
+}
+
+/* Another node may have provided the lists, so the state alone does not show a hung handshake. A
+ * client can make its own instance hang, so those are judged by their calls. */
+static int64_t measure_start_ms(const struct upstream *up, enum upstream_state state,
+                                bool any_ready)
+{
+	int64_t longest_ms = 0;
+
+	if (any_ready && state != UPSTREAM_STARTING)
+		return 0;
+	QUEUE_EACH (const struct instance, inst, &up->unassigned, owner_link) {
+		if (inst->role == INSTANCE_UNASSIGNED && instance_is_running(inst))
+			longest_ms =
+			    MAX(longest_ms, upstream_set_now_ms(up->set) - inst->started_ms);
+	}
+	return longest_ms;
 }
 
 static enum upstream_check fail_check(struct upstream_stats *stats, const char *error)
@@ -105,6 +132,7 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 {
 	const struct catalog *entries = upstream_entries(up);
 	const char *scratch = grants_find_shared_scratch(up->config);
+	bool any_ready;
 
 	memset(stats, 0, sizeof *stats);
 	(void)snprintf(stats->name, sizeof stats->name, "%s", up->config->name);
@@ -133,7 +161,9 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 		               up->backoff.reason);
 	process_pool_get_stats(up, stats);
 	package_get_stats(up->package, stats);
-	stats->state = derive_state(up, stats, count_instances(up, stats));
+	any_ready = count_instances(up, stats);
+	stats->state = derive_state(up, stats, any_ready);
+	stats->starting_ms = measure_start_ms(up, stats->state, any_ready);
 	health_tracker_report(up->health, upstream_set_now_ms(up->set), stats);
 	stats->check = derive_check(up, stats);
 }

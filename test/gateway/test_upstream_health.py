@@ -1,11 +1,10 @@
 """The verdict on an upstream's health, and the commands, alarm and metrics that show it."""
 
-import os
-import time
+import pytest
 
 import team
 from diagnostics import alarms
-from failing_team import PRIVATE, failing_team, fragile
+from failing_team import PRIVATE, failing_team, fragile, give_up
 from host import previous_release
 from lab import wait_until
 from scrape import Metrics
@@ -56,7 +55,7 @@ def test_calls_spread_over_three_nodes():
 
         lab.get_http_errors(12)
         wait_until(
-            lambda: "cause: at least 10 calls in a row failed, last: remember: "
+            lambda: "cause: many of the latest calls failed, last: remember: "
             in output(third, "upstreams", "web", code=None),
             60,
             "web is failing",
@@ -88,43 +87,71 @@ def test_calls_spread_over_three_nodes():
         )
 
 
-def give_up_on_calls(lab, name, patience_s):
-    """Have each user cancel five calls that the server has received and ignored."""
+def block_on_a_question(lab):
+    """Start a call whose question gets no answer, and three that wait behind it. Returns them."""
+    client = team.User(lab.alice.node, "alice", key=lab.alice.key).initialize(elicitation={})
     calls = []
-    for number, user in enumerate([lab.alice, lab.bob] * 5):
-        client = team.User(user.node, user.name, key=user.key).initialize()
-        arguments = {"how": "hang", "text": os.path.join(lab.directory, f"{name}{number}")}
-        message = client.message("tools/call", name=f"{name}_quote", arguments=arguments)
+    for number in range(4):
+        arguments = {"how": "ask", "text": str(number)}
+        message = client.message("tools/call", name="asking_quote", arguments=arguments)
         calls.append((client, message["id"], client.transmit("POST", message)))
-        wait_until(lambda path=arguments["text"]: os.path.exists(path), 60, "the call has arrived")
-    time.sleep(patience_s)
-    for client, request_id, connection in calls:
-        assert client.cancel(request_id).status == 202
-        connection.close()
+    wait_until(
+        lambda: sum(up["calls"] for up in entries(lab.nodes, "asking")) == 4, 60, "the calls wait"
+    )
+    return calls
 
 
 def test_hung_server():
-    """a server is flagged if its clients give up before the timeout, unless they do so quickly"""
-    with failing_team(hung=fragile("shared") | {"timeout": 60}) as lab:
-        lab.serve("hung")
-        give_up_on_calls(lab, "search", 0)
-        give_up_on_calls(lab, "hung", 6)  # a tenth of the timeout
+    """calls that hang flag a server, and fail if their clients give up, unless those do so quickly"""
+    servers = {name: fragile("user") | {"timeout": 30} for name in ("asking", "hung")}
+    with failing_team(**servers) as lab:
+        first = lab.serve(*servers).nodes[0]
+        blocked = block_on_a_question(lab)
+        give_up(lab.hang("search", 2))
+        calls = lab.hang("hung", 2)  # no node has three
+        wait_failing(lab.nodes, "hung", 2)
+        assert "cause: no response or progress for " in output(first, "upstreams", "hung", code=1)
         wait_until(
-            lambda: "s without a response"
-            in str([u["failing_cause"] for u in entries(lab.nodes, "hung")]),
+            lambda: sum(up["stalled_calls"] for up in entries(lab.nodes, "hung")) == 4,
             60,
-            "it is failing",
+            "all calls have stalled",
         )
+        assert not any(up["stalled_calls"] for up in entries(lab.nodes, "asking"))
+        give_up(calls + blocked)
+        found = wait_counted(lab.nodes, "hung", "recent_failures", 4)
+        assert {up["failing_kind"] for up in found} == {"timeouts", None}
+        assert output(first, "calls", "--outcome", "canceled").count(" search ") == 4
         assert not any(up["failing"] for up in entries(lab.nodes, "search"))
+
+
+@pytest.mark.timing
+def test_official_client_gives_up():
+    """with all defaults, the calls on which the official client gives up are failures everywhere"""
+    with failing_team() as lab:
+        first = lab.serve().nodes[0]
+        with lab.official_clients_give_up(lab.url.split(",")[0], "search", 3):
+            wait_failing(lab.nodes, "search", 1)
+            wait_until(lambda: "upstream_failing" in alarms(first), 60, "the alarm is raised")
+        wait_counted(lab.nodes, "search", "recent_failures", 6)
+        assert output(first, "calls", "--outcome", "error").count("the client gave up") == 6
+        assert "6 calls, 100% failed" in output(first, "upstreams", "search", code=1)
+        assert not first.log.grep("Alarm cleared: upstream")
 
 
 def test_with_the_previous_release():
     """nodes of both releases judge their calls together"""
-    with failing_team() as lab:
+    with failing_team(hung=fragile("user") | {"timeout": 20}) as lab:
         new, old, _ = lab.nodes
         old.release = previous_release()
-        lab.serve()
+        lab.serve("hung")
         lab.get_tool_errors(lab.alice, 5)
         lab.get_tool_errors(lab.bob, 5)
         wait_failing([new, old], "search", 2)
         assert "cause: at least 10 calls" in output(new, "upstreams", "search", code=1)
+
+        # The old node reads past the news of stalled calls.
+        lab.hang("hung", 3)
+        wait_failing([new], "hung", 1)
+        for _ in range(5):
+            lab.alice.call("search_node")
+        wait_failing([new, old], "search", 0)

@@ -56,7 +56,7 @@ def test_failed_start():
 
 
 def test_failed_calls():
-    """a few errors of one user do not make an upstream failing, but those of two users do"""
+    """one user's errors do not make an upstream failing while another succeeds, but two users' do"""
 
     def failing_after(failures):
         def scrape():
@@ -73,15 +73,27 @@ def test_failed_calls():
     with fragile_lab(1, state="user") as lab:
         node = lab.serve("fragile").nodes[0]
         alice, bob = (team.User(node, name) for name in ("alice", "bob"))
-        for user in [bob] * 4 + [alice] + [bob] * 3:
-            assert "error" in user.request(
-                "tools/call", name="quote", arguments={"text": "no", "how": "error"}
-            )
-        assert failing_after(8) == 0
+        for _ in range(8):
+            assert alice.call("node") == "0"
+            for _ in range(3):
+                assert "error" in bob.request(
+                    "tools/call", name="quote", arguments={"text": "no", "how": "error"}
+                )
+        assert failing_after(24) == 0
         assert "error" in alice.request(
             "tools/call", name="quote", arguments={"text": "no", "how": "error"}
         )
-        assert failing_after(9) == 1
+        assert failing_after(25) == 1
+
+
+def test_interrupted_read():
+    """a read-only call whose process dies and cannot restart is not said not to have run"""
+    with fragile_lab(1, {"READ_ONLY": "1"}, state="user") as lab:
+        user = team.User(lab.serve("fragile").nodes[0], "alice")
+        error = user.call("quote", how="break")
+        assert "exited with status 1" in error
+        assert "did not run" not in error
+        assert "The call did not run" in user.call("quote", how="break")
 
 
 def test_redaction_confirms_no_guesses():

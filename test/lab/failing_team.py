@@ -2,14 +2,20 @@
 
 import contextlib
 import json
+import os
 import pathlib
+import subprocess
+import unittest
+import uuid
 
 import team
 from gateway import Gateway, rewrite
 from http_upstream import HttpUpstream
-from lab import server_path
+from lab import server_path, wait_until
+from mcp import CLIENTS, NODE
 
 PRIVATE = "database connection refused"
+SDK_TIMEOUT = "-32001"  # the official client's error code
 
 
 def fragile(state):
@@ -55,6 +61,45 @@ class FailingTeam(Gateway):
     def get_tool_errors(self, user, calls):
         for _ in range(calls):
             assert user.call("search_quote", text=PRIVATE) == PRIVATE
+
+    def hang(self, server, calls_each):
+        """Have both users start calls that the server receives and ignores. Returns them."""
+        calls = []
+        for user in [self.alice, self.bob] * calls_each:
+            client = team.User(user.node, user.name, key=user.key).initialize()
+            receipt = pathlib.Path(self.directory, uuid.uuid4().hex)
+            arguments = {"how": "hang", "text": str(receipt)}
+            message = client.message("tools/call", name=f"{server}_quote", arguments=arguments)
+            calls.append((client, message["id"], client.transmit("POST", message)))
+            wait_until(receipt.exists, 60, "the call has arrived")
+        return calls
+
+    @contextlib.contextmanager
+    def official_clients_give_up(self, url, server, calls_each):
+        """Have both users make calls that the server ignores, and wait at the end until they give up."""
+        if not os.path.exists(NODE):
+            raise unittest.SkipTest("Node.js is not installed")
+        arguments = json.dumps({"how": "hang", "text": os.path.join(self.directory, server)})
+        with contextlib.ExitStack() as stack:
+            clients = []
+            for user in self.alice, self.bob:
+                words = [url, user.key, f"{server}_quote", arguments, str(calls_each)]
+                command = [NODE, "give_up.mjs", *words]
+                client = subprocess.Popen(
+                    command, cwd=CLIENTS, env={}, stdout=subprocess.PIPE, text=True
+                )
+                stack.callback(stack.enter_context(client).kill)
+                clients.append(client)
+            yield
+            for client in clients:
+                assert client.communicate(timeout=120)[0].split() == [SDK_TIMEOUT] * calls_each
+
+
+def give_up(calls):
+    """Cancel the calls that FailingTeam.hang() has returned."""
+    for client, request_id, connection in calls:
+        assert client.cancel(request_id).status == 202
+        connection.close()
 
 
 @contextlib.contextmanager

@@ -244,6 +244,8 @@ void gateway_call_dispatch(struct gateway_call *call)
 {
 	const struct catalog_entry *entry = call->invocation.entry;
 	json_t *params = json_object_get(call->request, "params");
+	const bool was_interrupted =
+	    call->retryable && (call->invocation.was_interrupted || call->journal.failovers > 0);
 
 	assert(!gateway_call_needs_write_ahead(call) && !write_ahead_is_pending(call->audit.entry));
 	gateway_call_enter(call, CALL_RUNNING);
@@ -258,6 +260,7 @@ void gateway_call_dispatch(struct gateway_call *call)
 	    .context = call_context_get(call->request),
 	    .client_capabilities =
 	        call_context_capabilities(call->request, call->client.sessionless),
+	    .was_interrupted = was_interrupted,
 	    .ops = &call_ops};
 	if (!call->client.sessionless)
 		memcpy(&call->invocation.session, call->session.id.bytes,

@@ -61,6 +61,11 @@ static void record_with_detail(struct gateway_call *call, enum call_outcome outc
 		record.detail = "audit_log_arguments logs why";
 	}
 	record.timed_out = call->invocation.timed_out;
+	if (record.outcome == CALL_OUTCOME_CANCELED && call->invocation.stalled) {
+		record.outcome = CALL_OUTCOME_ERROR;
+		record.reason = "the server did not respond, and the client gave up waiting";
+		record.timed_out = true;
+	}
 	record.unanswered = call->invocation.unanswered;
 	record.executed = !call->undispatched;
 	logged = gateway_record_call(call->gateway, &record);

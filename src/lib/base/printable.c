@@ -1,5 +1,6 @@
 #include "lib/base/printable.h"
 
+#include "lib/base/alloc.h"
 #include "lib/base/array.h"
 #include "lib/base/utf8.h"
 
@@ -110,6 +111,22 @@ static void append_escaped(struct buf *b, const char *text, enum style style)
 void printable_text(struct buf *b, const char *text)
 {
 	append_escaped(b, text, STYLE_TEXT);
+}
+
+void printable_one_line(struct buf *b, const char *text)
+{
+	static const char spaces[] = " \t\r\n";
+
+	while (*text != '\0') {
+		const size_t len = strcspn(text, spaces);
+		char *word = xstrndup(text, len);
+
+		printable_text(b, word);
+		free(word);
+		text += len + strspn(text + len, spaces);
+		if (*text != '\0')
+			buf_u8(b, ' ');
+	}
 }
 
 void printable_ascii(struct buf *b, const char *text)

@@ -14,6 +14,8 @@ bool printable_is_control(uint32_t code);
 /* Append text to b for display, escaping control characters (\n, \x1b, \u009b) and invalid UTF-8
  * bytes (\xff). */
 void printable_text(struct buf *b, const char *text);
+/* Like printable_text(), but write one space for each run of white space. For quoting a message. */
+void printable_one_line(struct buf *b, const char *text);
 /* Like printable_text(), but escape everything outside ASCII. For names that an operator approves,
  * where a letter of another script could pass for a Latin one. */
 void printable_ascii(struct buf *b, const char *text);

@@ -49,7 +49,7 @@ static void describe(const struct http_error_redactor *redactor, const struct ht
 	start = excerpt + strspn(excerpt, WHITESPACE);
 	if (*start != '\0' && *start != '<') {
 		buf_printf(&text, "%s", cause[0] == '\0' ? ": " : ". Response: ");
-		printable_text(&text, start);
+		printable_one_line(&text, start);
 	}
 	(void)snprintf(ret, MCP_HTTP_REASON_MAX, "HTTP %u%s%s", error->code, cause,
 	               buf_text(&text) == NULL ? "" : buf_text(&text));

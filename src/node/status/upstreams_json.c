@@ -62,6 +62,16 @@ static json_t *upstream_json(const struct upstream_stats *u)
 	    json_text_or_null(u->shared_scratch), "oauth_error", json_text_or_null(u->oauth_error));
 }
 
+static json_t *trouble_json(const struct upstream_stats *u)
+{
+	return json_pack("{s:o, s:I, s:o, s:o, s:o}", "oldest_call_ms",
+	                 u->calls == 0 ? json_null() : json_integer(u->oldest_call_ms),
+	                 "stalled_calls", (json_int_t)u->stalled_calls, "stalled_request_id",
+	                 json_text_or_null(u->stalled_request_id), "last_call_error_request_id",
+	                 json_text_or_null(u->health.last_request_id), "failing_kind",
+	                 json_text_or_null(u->failing_kind));
+}
+
 json_t *upstreams_json(const struct upstream_stats *stats, size_t n)
 {
 	json_t *list = json_array();
@@ -75,6 +85,7 @@ json_t *upstreams_json(const struct upstream_stats *stats, size_t n)
 		                          json_text_or_null(stats[i].failing_cause));
 		(void)json_object_set_new(upstream, "recent_tool_errors",
 		                          json_integer((json_int_t)stats[i].recent_tool_errors));
+		(void)json_object_update_new(upstream, trouble_json(&stats[i]));
 		(void)json_object_set_new(upstream, "package", package_json(&stats[i].package));
 		(void)json_array_append_new(list, upstream);
 	}

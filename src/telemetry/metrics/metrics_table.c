@@ -411,7 +411,7 @@ static const struct metric core_metrics[] = {
 		 "Calls from this node to the upstream that timed out, were lost or returned a JSON-RPC error that does not blame the request.",
 		 metrics_write_upstream_failures),
 	LABELED(GAUGE, REQUESTS, "erlmcp_upstream_failing", "", "server",
-		 "1 if the upstream is failing on this node: its tools cannot be listed, most recent calls failed, or 10 calls in a row failed in the cluster. Tool errors count only if they come from two users.",
+		 "1 if the upstream is failing on this node: its handshake or its calls hang, its tools cannot be listed, or its latest calls failed.",
 		 metrics_write_upstream_failing),
 	GAUGE(REQUESTS, "erlmcp_scrape_render_seconds", "seconds",
 	      "Time taken to render the previous metrics scrape.",

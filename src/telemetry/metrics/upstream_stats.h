@@ -33,14 +33,18 @@ enum upstream_check {
 	UPSTREAM_CHECK_SKIPPED,
 };
 
-/* How the calls from this node to an upstream have ended. Cancellations and errors that blame the
- * request, such as invalid params, change nothing here. */
+enum { UPSTREAM_REQUEST_ID_SIZE = 64 };
+
+/* How the calls from this node to an upstream have ended. Errors that blame the request, such as
+ * invalid params, change nothing here. Nor do cancellations, unless the call had stalled. */
 struct upstream_health {
 	uint64_t failures;    /* timeouts, lost calls and JSON-RPC errors */
 	uint64_t refusals;    /* those failures that never reached an instance */
 	uint64_t tool_errors; /* results with isError */
 	int64_t last_ms;      /* monotonic time of the latest failure or tool error */
 	char last_error[256]; /* its description; printable, with secrets redacted */
+	char last_request_id[UPSTREAM_REQUEST_ID_SIZE];
+	bool last_was_timeout; /* the node or the client gave up waiting */
 };
 
 /* The package of an npx or uvx upstream (upstream/package/package.h). */
@@ -67,8 +71,13 @@ struct upstream_stats {
 	uint32_t processes; /* processes (stdio) or connections (HTTP) */
 	uint32_t clients;   /* clients with a dedicated instance */
 	uint32_t calls;     /* calls in flight */
-	uint64_t restarts;  /* restarts after unexpected termination */
-	bool stdio;         /* it runs as processes, to which the following fields apply */
+	int64_t oldest_call_ms; /* the age of the oldest of them */
+	uint32_t stalled_calls; /* those that have stalled; see upstream/diagnostics/verdict.h */
+	int64_t stalled_ms;     /* the longest silence among those */
+	char stalled_request_id[UPSTREAM_REQUEST_ID_SIZE]; /* of that call */
+	int64_t starting_ms; /* for how long it has been starting, without any usable instance */
+	uint64_t restarts;   /* restarts after unexpected termination */
+	bool stdio;          /* it runs as processes, to which the following fields apply */
 	bool sandboxed;
 	char shared_scratch[16];     /* a granted directory such as /dev/shm, or empty */
 	uint32_t processes_max;      /* limit for this upstream on this node */
@@ -90,6 +99,7 @@ struct upstream_stats {
 	bool failing;                /* the verdict of upstream/diagnostics/verdict.h */
 	int64_t failing_ms;          /* for how long it has been failing, or 0 */
 	char failing_cause[280];     /* why, or empty */
+	char failing_kind[16];       /* the same in one word */
 	char list_error[256];        /* why the latest attempt to fetch a list failed, or empty */
 	int64_t list_failing_ms; /* for how long a vital list has been failing, or 0. That is the
 	                            tools, or any list if there are no tools. */

@@ -13,10 +13,8 @@
 #include "upstream/config/config.h"
 #include "upstream/config/policy.h"
 #include "upstream/core/state.h"
+#include "upstream/diagnostics/call_window.h"
 #include "upstream/diagnostics/verdict.h"
-
-/* A canceled call suggests a hung upstream after this long, or after this part of its timeout. */
-enum { HUNG_CALL_MS = 30000, HUNG_CALL_TIMEOUT_DIVISOR = 10 };
 
 struct list_failure {
 	char error[256]; /* empty if the latest fetch succeeded */
@@ -30,10 +28,12 @@ struct health_tracker {
 	struct histogram latency;
 	struct upstream_health calls;
 	struct call_evidence evidence;
-	struct call_window rerouted;    /* those of its recent failures that were tried again */
-	struct call_window tool_errors; /* those of its recent calls that had isError */
-	int64_t failing_since_ms;       /* 0 if it was healthy at the last report */
-	enum upstream_state state;      /* at the last report */
+	struct call_window recent[CALL_ENDINGS];
+	struct call_window rerouted; /* those of its recent failures that were tried again */
+	int64_t failing_since_ms;    /* 0 if it was healthy at the last report */
+	enum verdict verdict;        /* at the last report */
+	uint32_t stalled_calls;      /* likewise */
+	enum upstream_state state;   /* likewise */
 	int64_t state_since_ms;
 	struct list_failure lists[CATALOG_KINDS]
 	                         [MCP_GENERATIONS]; /* by kind, then by `sessionless` */
@@ -44,63 +44,77 @@ struct health_tracker *health_tracker_new(void)
 	struct health_tracker *tracker = xcalloc(1, sizeof *tracker);
 
 	tracker->latency.scale = SCALE_CALL;
-	tracker->evidence.streak = streak_new();
+	evidence_init(&tracker->evidence);
 	return tracker;
 }
 
 void health_tracker_free(struct health_tracker *tracker)
 {
-	streak_free(tracker->evidence.streak);
+	evidence_close(&tracker->evidence);
 	free(tracker);
 }
 
-struct streak *upstream_streak(const struct upstream *up)
+struct call_history *upstream_history(const struct upstream *up)
 {
-	return up->health->evidence.streak;
+	return up->health->evidence.history;
+}
+
+uint32_t upstream_stalled_calls(const struct upstream *up)
+{
+	return up->health->stalled_calls;
+}
+
+/* Only the names of listed tools are the upstream's own; a client chooses all others. */
+static const char *target_name(const struct call *call)
+{
+	const bool listed_tool =
+	    call->entry->kind == CATALOG_TOOL && call->entry->text.json.len > 0;
+
+	return listed_tool ? call->entry->name : call->method;
+}
+
+bool upstream_has_stalled(const struct upstream *up, const struct call *call, int64_t since_ms)
+{
+	return evidence_shows_stall(&up->health->evidence, upstream_set_now_ms(up->set),
+	                            target_name(call), since_ms, up->config->timeout_ms);
 }
 
 static void record_error(struct upstream *up, const struct call *call, const char *reason)
 {
 	struct upstream_health *health = &up->health->calls;
-	const bool listed_tool =
-	    call->entry->kind == CATALOG_TOOL && call->entry->text.json.len > 0;
 	char text[UPSTREAM_REASON_MAX];
 	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
 	health->last_ms = upstream_set_now_ms(up->set);
-	(void)snprintf(text, sizeof text, "%.64s: %.300s",
-	               listed_tool ? call->entry->name : call->method, reason);
+	health->last_was_timeout = call->timed_out || call->stalled;
+	(void)snprintf(health->last_request_id, sizeof health->last_request_id, "%s",
+	               call->context.request_id == NULL ? "" : call->context.request_id);
+	(void)snprintf(text, sizeof text, "%.64s: %.300s", target_name(call), reason);
 	upstream_redact(up->config, text, sizeof text);
-	printable_text(&b, text);
+	printable_one_line(&b, text);
 	if (buf_status(&b) == ST_OK)
 		(void)snprintf(health->last_error, sizeof health->last_error, "%s", buf_text(&b));
 }
 
-static void count_attempt(struct upstream *up, const struct call *call, enum streak_outcome outcome)
+static void count_attempt(struct upstream *up, const struct call *call, enum call_ending ending)
 {
-	evidence_add_attempt(
-	    &up->health->evidence, upstream_set_now_ms(up->set),
-	    (struct judged_call){outcome, call->context.caller.principal, call->session});
-}
+	const int64_t now_ms = upstream_set_now_ms(up->set);
 
-static void count_outcome(struct upstream *up, const struct call *call, enum streak_outcome outcome)
-{
-	streak_add(upstream_streak(up), upstream_set_now_ms(up->set), outcome,
-	           call->context.caller.principal);
+	call_window_add(&up->health->recent[ending], now_ms);
+	call_history_add(upstream_history(up), now_ms, ending, call->context.caller.principal);
 }
 
 /* The text of a tool error is not kept, because it is the user's data. */
-void upstream_count_result(struct upstream *up, const struct call *call, const json_t *result)
+void upstream_count_result(struct upstream *up, const struct call *call, const json_t *result,
+                           int64_t silent_ms)
 {
-	const enum streak_outcome outcome =
-	    mcp_result_is_error(payload_bytes(result)) ? STREAK_TOOL_ERROR : STREAK_SUCCESS;
-
-	count_attempt(up, call, outcome);
-	count_outcome(up, call, outcome);
-	if (outcome == STREAK_SUCCESS)
+	if (!mcp_result_is_error(payload_bytes(result))) {
+		count_attempt(up, call, ENDING_SUCCESS);
+		evidence_note_duration(&up->health->evidence, target_name(call), silent_ms);
 		return;
+	}
+	count_attempt(up, call, ENDING_TOOL_ERROR);
 	up->health->calls.tool_errors++;
-	call_window_add(&up->health->tool_errors, upstream_set_now_ms(up->set), 0, true);
 	record_error(up, call, "the result has isError set");
 }
 
@@ -118,7 +132,6 @@ void upstream_count_error(struct upstream *up, const struct call *call, const js
 		               json_integer_value(code),
 		               json_is_string(message) ? json_string_value(message) : "");
 		upstream_count_failed_attempt(up, call, reason, true);
-		upstream_count_last_attempt(up, call);
 	}
 }
 
@@ -126,7 +139,6 @@ void upstream_count_failure(struct upstream *up, const struct call *call, const 
 {
 	up->health->calls.refusals++;
 	upstream_count_failed_attempt(up, call, reason, true);
-	upstream_count_last_attempt(up, call);
 }
 
 void upstream_count_failed_attempt(struct upstream *up, const struct call *call, const char *reason,
@@ -134,30 +146,13 @@ void upstream_count_failed_attempt(struct upstream *up, const struct call *call,
 {
 	up->health->calls.failures++;
 	if (upstream_at_fault)
-		count_attempt(up, call, STREAK_FAILURE);
-	record_error(up, call, reason);
-}
-
-void upstream_count_last_attempt(struct upstream *up, const struct call *call)
-{
-	count_outcome(up, call, STREAK_FAILURE);
-}
-
-void upstream_count_cancellation(struct upstream *up, const struct call *call, int64_t waited_ms)
-{
-	char reason[64];
-
-	if (waited_ms < MIN(HUNG_CALL_MS, up->config->timeout_ms / HUNG_CALL_TIMEOUT_DIVISOR))
-		return;
-	(void)snprintf(reason, sizeof reason, "canceled after %" PRId64 " s without a response",
-	               waited_ms / 1000);
-	count_outcome(up, call, STREAK_TOOL_ERROR);
+		count_attempt(up, call, ENDING_FAILURE);
 	record_error(up, call, reason);
 }
 
 void upstream_count_reroute(struct upstream *up)
 {
-	call_window_add(&up->health->rerouted, upstream_set_now_ms(up->set), 0, true);
+	call_window_add(&up->health->rerouted, upstream_set_now_ms(up->set));
 }
 
 void upstream_count_latency(struct upstream *up, int64_t duration_us)
@@ -181,7 +176,7 @@ void upstream_record_lists(struct upstream *up, const struct list_set *lists,
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	printable_text(&text, reason);
+	printable_one_line(&text, reason);
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS && buf_text(&text) != NULL; kind++) {
 		struct list_failure *failure = &up->health->lists[kind][generation];
 		const enum list_state state = lists->kinds[kind].state;
@@ -245,20 +240,25 @@ static void describe_verdict(enum verdict verdict, struct upstream_stats *stats)
 	switch (verdict) {
 	case VERDICT_HEALTHY:
 		break;
-	case VERDICT_MOSTLY_FAILS:
-		(void)snprintf(
-		    cause, size, "%" PRIu64 " of %" PRIu64 " recent calls failed, last: %.200s",
-		    stats->recent_failures, stats->recent_calls, stats->health.last_error);
+	case VERDICT_STALLS:
+		(void)snprintf(cause, size,
+		               "no response or progress for %" PRId64
+		               " s, and no call has succeeded meanwhile",
+		               stats->stalled_ms / 1000);
 		break;
 	case VERDICT_FAILURES:
-		(void)snprintf(cause, size, "at least %d calls in a row failed, last: %.200s",
-		               STREAK_FAILURES, stats->health.last_error);
+		(void)snprintf(cause, size, "many of the latest calls failed, last: %.200s",
+		               stats->health.last_error);
 		break;
 	case VERDICT_TOOL_ERRORS:
 		(void)snprintf(
 		    cause, size,
 		    "at least %d calls in a row returned a tool error or failed, last: %.200s",
-		    STREAK_FAILURES, stats->health.last_error);
+		    HISTORY_CALLS, stats->health.last_error);
+		break;
+	case VERDICT_NO_HANDSHAKE:
+		(void)snprintf(cause, size,
+		               "it has not finished its handshake and listed its tools");
 		break;
 	case VERDICT_LIST_FAILS:
 		(void)snprintf(cause, size, "%s", stats->list_error);
@@ -266,12 +266,49 @@ static void describe_verdict(enum verdict verdict, struct upstream_stats *stats)
 	}
 }
 
+/* The start's timeout does not end the trouble, so it must not end the alarm. */
+static bool handshake_is_overdue(const struct health_tracker *tracker,
+                                 const struct upstream_stats *stats)
+{
+	if (stats->state == UPSTREAM_FAILED)
+		return tracker->verdict == VERDICT_NO_HANDSHAKE;
+	return stats->starting_ms >= VERDICT_STALL_MS;
+}
+
+static enum verdict find_verdict(struct health_tracker *tracker, int64_t now_ms,
+                                 const struct upstream_stats *stats)
+{
+	const enum verdict of_calls =
+	    evidence_judge(&tracker->evidence, now_ms, stats->stalled_calls);
+
+	if (handshake_is_overdue(tracker, stats))
+		return VERDICT_NO_HANDSHAKE;
+	if (of_calls == VERDICT_HEALTHY && stats->list_failing_ms > 0)
+		return VERDICT_LIST_FAILS;
+	return of_calls;
+}
+
+static const char *name_verdict(enum verdict verdict, const struct upstream_stats *stats)
+{
+	static const char *const names[] = {
+	    [VERDICT_HEALTHY] = "",        [VERDICT_STALLS] = "stalls",
+	    [VERDICT_FAILURES] = "errors", [VERDICT_TOOL_ERRORS] = "tool_errors",
+	    [VERDICT_LIST_FAILS] = "list", [VERDICT_NO_HANDSHAKE] = "handshake"};
+
+	if (verdict == VERDICT_FAILURES && stats->health.last_was_timeout)
+		return "timeouts";
+	return names[verdict];
+}
+
 static void report_verdict(struct health_tracker *tracker, int64_t now_ms,
                            struct upstream_stats *stats)
 {
-	const enum verdict verdict =
-	    evidence_judge(&tracker->evidence, now_ms, stats->list_failing_ms > 0);
+	const enum verdict verdict = find_verdict(tracker, now_ms, stats);
 
+	tracker->verdict = verdict;
+	tracker->stalled_calls = stats->stalled_calls;
+	(void)snprintf(stats->failing_kind, sizeof stats->failing_kind, "%s",
+	               name_verdict(verdict, stats));
 	stats->failing = verdict != VERDICT_HEALTHY;
 	if (!stats->failing)
 		tracker->failing_since_ms = 0;
@@ -284,8 +321,7 @@ static void report_verdict(struct health_tracker *tracker, int64_t now_ms,
 void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
                            struct upstream_stats *stats)
 {
-	const struct call_counts recent = call_window_totals(&tracker->evidence.recent, now_ms);
-	const uint64_t rerouted = call_window_totals(&tracker->rerouted, now_ms).calls;
+	const uint64_t rerouted = call_window_total(&tracker->rerouted, now_ms);
 
 	report_lists(tracker, now_ms, stats);
 	if (stats->state != tracker->state || tracker->state_since_ms == 0)
@@ -296,10 +332,11 @@ void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
 	stats->restarts = tracker->restarts;
 	stats->latency = tracker->latency;
 	stats->health = tracker->calls;
-	stats->recent_calls = recent.calls;
-	stats->recent_failures = recent.failures;
-	stats->recent_rerouted = rerouted < recent.failures ? rerouted : recent.failures;
-	stats->recent_tool_errors = call_window_totals(&tracker->tool_errors, now_ms).calls;
+	stats->recent_failures = call_window_total(&tracker->recent[ENDING_FAILURE], now_ms);
+	stats->recent_tool_errors = call_window_total(&tracker->recent[ENDING_TOOL_ERROR], now_ms);
+	stats->recent_calls = call_window_total(&tracker->recent[ENDING_SUCCESS], now_ms) +
+	                      stats->recent_failures + stats->recent_tool_errors;
+	stats->recent_rerouted = MIN(rerouted, stats->recent_failures);
 	stats->last_call_error_age_ms = now_ms - tracker->calls.last_ms;
 	report_verdict(tracker, now_ms, stats);
 }

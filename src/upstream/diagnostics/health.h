@@ -8,8 +8,8 @@
 #include "mcp/upstream_lists.h"
 
 struct call;
+struct call_history;
 struct health_tracker;
-struct streak;
 struct upstream;
 struct upstream_stats;
 
@@ -18,24 +18,25 @@ struct health_tracker *health_tracker_new(void);
 void health_tracker_free(struct health_tracker *tracker);
 
 /* Return the record of the latest calls that the nodes exchange. It is borrowed. */
-struct streak *upstream_streak(const struct upstream *up);
+struct call_history *upstream_history(const struct upstream *up);
+/* Return how many of this node's calls had stalled (verdict.h) at the last report. */
+uint32_t upstream_stalled_calls(const struct upstream *up);
+/* Return whether a call has stalled, if the upstream has owed it a message since the monotonic time
+ * since_ms. */
+bool upstream_has_stalled(const struct upstream *up, const struct call *call, int64_t since_ms);
 
-/* Count a call that has an opaque result. */
-void upstream_count_result(struct upstream *up, const struct call *call, const json_t *result);
+/* Count a call that has an opaque result, after silent_ms without a message. */
+void upstream_count_result(struct upstream *up, const struct call *call, const json_t *result,
+                           int64_t silent_ms);
 /* Count a call that has a JSON-RPC error, in which secrets are already redacted. */
 void upstream_count_error(struct upstream *up, const struct call *call, const json_t *error);
 /* Count a call that fails through the upstream's fault before it reaches an instance, and that no
  * node tries again. */
 void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason);
 /* Count a failed attempt that another node may repeat. It counts toward the recent error rate only
- * if upstream_at_fault is true, and one of the next two functions must then follow. */
+ * if upstream_at_fault is true. */
 void upstream_count_failed_attempt(struct upstream *up, const struct call *call, const char *reason,
                                    bool upstream_at_fault);
-/* Record that the client gets the failure of the attempt that has just been counted. */
-void upstream_count_last_attempt(struct upstream *up, const struct call *call);
-/* Count a call that was canceled after waited_ms, in which the upstream sent nothing for it. Many
- * clients give up before the timeout, so a long wait counts in a streak as a tool error does. */
-void upstream_count_cancellation(struct upstream *up, const struct call *call, int64_t waited_ms);
 /* Record that a call that has just been counted in the recent error rate was passed to another
  * node, which counts it again. */
 void upstream_count_reroute(struct upstream *up);
@@ -55,8 +56,8 @@ bool upstream_has_failed_list(const struct upstream *up);
 /* Record the version from the upstream's serverInfo, which is copied and may be NULL. */
 void upstream_record_version(struct upstream *up, const char *version);
 
-/* Fill in what the functions above have recorded, and the age of stats->state, which the caller has
- * set. now_ms is monotonic time. */
+/* Fill in what the functions above have recorded, the age of stats->state and the verdict. The
+ * caller has set the state and the fields about waiting. now_ms is monotonic time. */
 void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
                            struct upstream_stats *stats);
 

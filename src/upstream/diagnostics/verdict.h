@@ -1,41 +1,61 @@
-/* Decides whether an upstream is failing on this node. The status page, the admin commands, the
- * alarm and the metrics all show this verdict. No I/O; times are monotonic milliseconds. */
+/* Decides whether an upstream's calls are failing on this node. The status page, the admin
+ * commands, the alarm and the metrics all show this verdict.
+ *
+ * Calls that have ended: the upstream is failing when 5 of its last 10 calls have failed, in the
+ * cluster or on this node, or when none of the last 10 was free of a tool error or failure. It
+ * stays so until the last 5 calls show none. One user is not enough: see is_one_users_problem().
+ *
+ * Calls that wait: one has *stalled* if it has had no response or progress for much longer than its
+ * tool usually takes, and no call has succeeded meanwhile on any node. Three are enough.
+ *
+ * Either way, one of the calls must be this node's. No I/O; times are monotonic milliseconds. */
 #ifndef UPSTREAM_DIAGNOSTICS_VERDICT_H
 #define UPSTREAM_DIAGNOSTICS_VERDICT_H
 
-#include "upstream/diagnostics/call_window.h"
-#include "upstream/diagnostics/failure_sources.h"
-#include "upstream/diagnostics/streak.h"
+#include "lib/base/json.h"
+#include "upstream/diagnostics/call_history.h"
 
-/* Why an upstream is failing. If several apply, the verdict is the first. */
+enum {
+	VERDICT_STALL_MS = 25000, /* many clients give up after 30 or 60 s */
+	VERDICT_SETTLE_MS = 3000, /* the time for another node's news to arrive */
+};
+
+/* Why an upstream is failing. */
 enum verdict {
 	VERDICT_HEALTHY,
-	VERDICT_MOSTLY_FAILS, /* see call_window_mostly_fails(); one user's calls are not enough */
-	VERDICT_FAILURES,     /* see STREAK_OF_FAILURES */
-	VERDICT_TOOL_ERRORS,  /* see STREAK_WITH_TOOL_ERRORS */
-	VERDICT_LIST_FAILS,   /* a list that clients cannot do without cannot be fetched */
+	VERDICT_STALLS,
+	VERDICT_FAILURES,
+	VERDICT_TOOL_ERRORS,
+	/* health.c adds these: */
+	VERDICT_LIST_FAILS, /* a list that clients cannot do without cannot be fetched */
+	VERDICT_NO_HANDSHAKE,
 };
 
-/* What a verdict rests on. Zero it, and then set streak. */
+/* What a verdict rests on. Apart from history, the fields are private. */
 struct call_evidence {
-	struct call_window recent;      /* this node's calls; tool errors are not failures here */
-	struct failure_sources sources; /* of those failures, since the upstream last recovered */
-	struct streak *streak;          /* owned by the caller */
-	enum streak_flag flag;          /* at the last verdict */
+	struct call_history *history;
+	json_t *slow_tools; /* by name, how long they usually stay silent, in milliseconds */
+	/* What held at the last verdict: */
+	bool stalls, cluster_fails, node_fails, tools_fail;
+	bool was_outage;        /* while cluster_fails held, ten calls in a row failed */
+	int64_t outage_over_us; /* when the last such outage ended */
+	int64_t tools_doubt_ms; /* since when tools_fail awaits other nodes' news, or 0 */
 };
 
-/* A call, or an attempt that another node repeats. */
-struct judged_call {
-	enum streak_outcome outcome;
-	const char *principal; /* may be NULL */
-	uint64_t session;      /* tells apart the clients of a principal that is not one user */
-};
+/* Initialize evidence, to be released with evidence_close(). */
+void evidence_init(struct call_evidence *evidence);
+void evidence_close(struct call_evidence *evidence);
 
-/* Count an attempt in this node's recent calls. If the client gets this outcome, also pass it to
- * streak_add(). */
-void evidence_add_attempt(struct call_evidence *evidence, int64_t now_ms, struct judged_call call);
+/* Record that a call of a tool got its result after silent_ms without any message. */
+void evidence_note_duration(struct call_evidence *evidence, const char *tool, int64_t silent_ms);
 
-/* Return the current verdict. */
-enum verdict evidence_judge(struct call_evidence *evidence, int64_t now_ms, bool list_fails);
+/* Return whether a call of a tool has stalled, if the upstream has owed it a message since
+ * since_ms. timeout_ms is the upstream's. */
+bool evidence_shows_stall(const struct call_evidence *evidence, int64_t now_ms, const char *tool,
+                          int64_t since_ms, int64_t timeout_ms);
+
+/* Return the current verdict, given the number of this node's stalled calls. Call it about once per
+ * second. */
+enum verdict evidence_judge(struct call_evidence *evidence, int64_t now_ms, uint32_t own_stalls);
 
 #endif

@@ -50,6 +50,19 @@ void upstream_call_handle_result(struct upstream_call *pending, json_t *result);
  * that the request timed out. */
 void upstream_call_handle_error(struct upstream_call *pending, json_t *error);
 
+/* The calls that wait for an upstream. A zeroed struct is empty. */
+struct call_survey {
+	uint32_t calls;
+	int64_t oldest_call_ms;
+	uint32_t stalled_calls;         /* see diagnostics/verdict.h */
+	int64_t stalled_ms;             /* the longest silence among those */
+	const char *stalled_request_id; /* of that call; borrowed; may be NULL */
+};
+
+/* Add the instance's calls to survey, and mark those that have stalled. Only this finds them, so a
+ * call that ends soon costs nothing. */
+void instance_survey_calls(const struct instance *inst, struct call_survey *survey);
+
 /* Complete the calls whose results no longer need to be held, or have been held too long. */
 void instance_flush_held_results(struct instance *inst, int64_t now_ms);
 /* Relay to a client, or reject, one queued input request (elicitation, sampling or roots). Returns

@@ -135,6 +135,9 @@ struct call {
 	bool timed_out;       /* the provider gave up waiting for the result */
 	bool outcome_unknown; /* the call is mutating, and may or may not have taken effect */
 	bool unanswered;      /* it gave up because a client did not provide input */
+	/* Set while it waits for an upstream that seems to hang. To cancel it then is a failure. */
+	bool stalled;
+	bool was_interrupted; /* it is read-only, and an earlier attempt may have run */
 	/* It was not executed, because its user has yet to store a token or connect an account. */
 	bool lacks_credential;
 	/* It did not wait for the client's input, so the result may not be what the client wants.

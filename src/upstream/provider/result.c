@@ -160,10 +160,15 @@ json_t *provider_parse_control_line(const char *line, size_t len)
 	return NULL;
 }
 
+enum call_effect provider_refusal_effect(const struct call *c)
+{
+	return c->was_interrupted ? EFFECT_UNSTATED : EFFECT_NONE;
+}
+
 void provider_result_refuse(struct call *c, const char *cause, const char *advice)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	provider_result_send(c, (struct bytes_view){NULL, 0},
-	                     effect_describe(&text, EFFECT_NONE, cause, advice));
+	                     effect_describe(&text, provider_refusal_effect(c), cause, advice));
 }

@@ -5,6 +5,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/cursor.h"
 #include "mcp/catalog.h"
+#include "mcp/effect.h"
 
 /* For each kind of catalog entry, the name of the array that identifies a JSON object as a complete
  * MCP result: "content", "contents" or "messages". */
@@ -17,9 +18,12 @@ struct call;
  * with isError; any other failure yields a JSON-RPC error. */
 void provider_result_send(struct call *c, struct bytes_view output, const char *failure);
 
-/* Like provider_result_send() with a failure, for a call that the provider has never started. The
- * client is told so, which is true because the gateway dispatches a mutating call only once. advice
- * may be NULL. */
+/* Return what the client of a refused call may be told. That it did not run is true of a mutating
+ * call, which the gateway dispatches only once, but a read-only one may be a repetition. */
+enum call_effect provider_refusal_effect(const struct call *c);
+
+/* Like provider_result_send() with a failure, for an attempt that the provider has not started.
+ * advice may be NULL. */
 void provider_result_refuse(struct call *c, const char *cause, const char *advice);
 
 /* Parse a line of a command's stderr as one of these control messages:

@@ -5,7 +5,6 @@
 #include "testing.h"
 #include "upstream/diagnostics/call_window.h"
 #include "upstream/diagnostics/crash_summary.h"
-#include "upstream/diagnostics/failure_sources.h"
 #include "upstream/diagnostics/output_log.h"
 
 static void assert_summary(const char *stderr_text, const char *expected)
@@ -100,57 +99,15 @@ TEST(floods_and_crash_loops_do_not_displace_another_crash)
 	output_log_free(log);
 }
 
-static void add_calls(struct call_window *w, int n, uint64_t client, bool failed)
-{
-	while (n-- > 0)
-		call_window_add(w, 1000, client, failed);
-}
-
-TEST(window_detects_an_outage_and_its_end)
+TEST(window_counts_the_last_five_minutes)
 {
 	struct call_window w = {0};
 
-	add_calls(&w, 1000, 1, false);
-	add_calls(&w, 5, 2, true);
-	assert_false(call_window_mostly_fails(&w, 1000));
-	add_calls(&w, 1, 2, true);
-	assert_true(call_window_mostly_fails(&w, 1000));
-	assert_int_equal(call_window_totals(&w, 1000).failures, 6);
-	assert_false(call_window_mostly_fails(&w, 1000 + CALL_WINDOW_MS));
-	assert_int_equal(call_window_totals(&w, 1000 + CALL_WINDOW_MS).calls, 0);
-	add_calls(&w, 5000, 2, true);
-	add_calls(&w, 5, 2, false);
-	assert_false(call_window_mostly_fails(&w, 1000));
-}
-
-TEST(window_ignores_one_failing_client_while_others_succeed)
-{
-	struct call_window w = {0};
-
-	add_calls(&w, 100, 1, true);
-	add_calls(&w, 1, 2, false);
-	add_calls(&w, 100, 1, true);
-	assert_false(call_window_mostly_fails(&w, 1000));
-	add_calls(&w, 1, 2, true);
-	assert_true(call_window_mostly_fails(&w, 1000));
-}
-
-TEST(failures_of_one_user_are_not_several)
-{
-	struct failure_sources sources = {0};
-
-	for (int i = 0; i < 100; i++)
-		failure_sources_add(&sources, 1000, "user:bob");
-	failure_sources_add(&sources, 1000, "user:alice");
-	failure_sources_add(&sources, 1000, "user:bob");
-	assert_false(failure_sources_are_several(&sources, 1000));
-	failure_sources_add(&sources, 1000, "oauth:carol");
-	assert_true(failure_sources_are_several(&sources, 1000));
-	failure_sources_add(&sources, 2000, "user:bob");
-	assert_false(failure_sources_are_several(&sources, 1000 + CALL_WINDOW_MS));
-
-	sources = (struct failure_sources){0};
-	failure_sources_add(&sources, 1000, NULL);
-	failure_sources_add(&sources, 1000, NULL);
-	assert_true(failure_sources_are_several(&sources, 1000));
+	call_window_add(&w, 1000);
+	call_window_add(&w, 1000 + CALL_WINDOW_BUCKET_MS);
+	assert_int_equal(call_window_total(&w, CALL_WINDOW_MS - 1), 2);
+	assert_int_equal(call_window_total(&w, CALL_WINDOW_MS), 1);
+	call_window_add(&w, 1000 + CALL_WINDOW_MS);
+	assert_int_equal(call_window_total(&w, 1000 + CALL_WINDOW_MS), 2);
+	assert_int_equal(call_window_total(&w, 2 * (int64_t)CALL_WINDOW_MS), 0);
 }
