@@ -335,6 +335,11 @@ bool access_is_operator(const struct gateway *gw, const struct caller *caller)
 	return access_rules_is_operator(rules_for(gw, caller), caller);
 }
 
+bool access_grants_anything(const struct gateway *gw, const struct caller *caller)
+{
+	return access_rules_grant_anything(gw->access->rules, caller);
+}
+
 const json_t *access_document(const struct gateway *gw)
 {
 	if (!access_has_rules(gw))

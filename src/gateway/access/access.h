@@ -71,6 +71,8 @@ bool access_explain(const struct gateway *gw, const struct caller *caller,
 json_t *access_list_groups(const struct gateway *gw, const struct user_identity *identity);
 /* Return whether the caller has the operator role. */
 bool access_is_operator(const struct gateway *gw, const struct caller *caller);
+/* access_rules_grant_anything() with the rules in force. */
+bool access_grants_anything(const struct gateway *gw, const struct caller *caller);
 /* Return the rules in force, borrowed until the current callback returns. Returns JSON null if none
  * are configured, and NULL if they could not be loaded. */
 const json_t *access_document(const struct gateway *gw);

@@ -240,12 +240,23 @@ static bool list_groups(const struct gateway *gw, const char *user, struct buf *
 	return listed;
 }
 
+static bool report_has_rule(const struct gateway *gw, json_t *identity, struct buf *b)
+{
+	const struct caller caller = caller_of("user", identity);
+
+	json_write(b, json_pack("{s:b}", "has_rule", access_grants_anything(gw, &caller)));
+	return true;
+}
+
 bool access_query_answer(const struct gateway *gw, const char *text, struct buf *b)
 {
 	json_auto_t *query = json_loads(text, 0, NULL);
 	const char *user = json_opt_str(query, "groups_of");
 	const char *tool = json_opt_str(query, "upstream_of");
+	json_t *identity = json_object_get(query, "has_rule_for");
 
+	if (identity != NULL)
+		return report_has_rule(gw, identity, b);
 	if (user != NULL)
 		return list_groups(gw, user, b);
 	if (tool != NULL)

@@ -12,7 +12,8 @@ struct gateway;
  * text is a JSON object with "principal", "identity" (auth/identity/user.h; optional), "kind" (an
  * enum catalog_kind) and "name", as clients of /mcp see it. The optional "arguments" is a string of
  * JSON text. The answer to {"groups_of": USER} is instead a JSON array of the groups that the rules
- * file gives USER, and that to {"upstream_of": TOOL} is {"upstream": NAME}.
+ * file gives USER, and that to {"upstream_of": TOOL} is {"upstream": NAME}. The answer to
+ * {"has_rule_for": IDENTITY} is {"has_rule": BOOLEAN}.
  *
  * Without "name", it lists all that is allowed, and returns whether there is any and no shared
  * list is missing. HTTP thread only. */

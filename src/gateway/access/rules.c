@@ -702,6 +702,17 @@ bool access_rules_is_operator(const struct access_rules *rules, const struct cal
 	return find_grant(rules, caller, NULL, NULL) < rules->n;
 }
 
+bool access_rules_grant_anything(const struct access_rules *rules, const struct caller *caller)
+{
+	if (rules == NULL)
+		return true;
+	for (size_t i = 0; i < rules->n; i++) {
+		if (access_rules_apply_to(rules, i, caller))
+			return true;
+	}
+	return false;
+}
+
 bool access_rules_allow(const struct access_rules *rules, const struct caller *caller,
                         const struct access_target *target)
 {

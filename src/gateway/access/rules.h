@@ -112,6 +112,9 @@ json_t *access_rules_list_groups(const struct access_rules *rules,
 /* Return whether the caller has the operator role. */
 bool access_rules_is_operator(const struct access_rules *rules, const struct caller *caller);
 
+/* Return whether any rule is for the caller, or none are configured. */
+bool access_rules_grant_anything(const struct access_rules *rules, const struct caller *caller);
+
 /* Like access_rules_allow(), and append indented lines to ret that name the granting rule, or say
  * why each rule does not apply. target->name must not be NULL. */
 bool access_rules_explain(const struct access_rules *rules, const struct caller *caller,

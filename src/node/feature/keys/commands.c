@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "auth/identity/user.h"
 #include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/os/clock.h"
@@ -17,6 +18,7 @@
 #include "node/cli/text_table.h"
 #include "node/feature/homes/listing.h"
 #include "node/feature/keys/directory.h"
+#include "node/feature/keys/functions.h"
 
 enum {
 	COMMAND_TIMEOUT_MS = 35000, /* the node waits up to 10 s for each of three steps */
@@ -57,12 +59,39 @@ static int call_node(struct cli *c, const char *const *args, size_t n_args, json
 	return code;
 }
 
+/* A mistyped group gives a valid key whose client lists no tools. The rule may still be to come, so
+ * the key is created all the same. */
+static void warn_if_no_rule_applies(struct cli *c)
+{
+	json_auto_t *groups = keys_split_names(cli_flag_value(c, "--groups"));
+	json_auto_t *scopes = keys_split_names(cli_flag_value(c, "--scopes"));
+	const struct user_identity identity = {
+	    .user = cli_flag_value(c, "--user"), .groups = groups, .scopes = scopes};
+	json_auto_t *query = json_pack("{s:o}", "has_rule_for", user_identity_encode(&identity));
+	char *text = json_dumps(query, JSON_COMPACT);
+	const struct control_request request = {c->config.values.data_dir, "can-i",
+	                                        (const char *const[]){text}, 1, COMMAND_TIMEOUT_MS};
+	AUTO_CONTROL_RESULT response = {0};
+	json_auto_t *answer = NULL;
+
+	if (text != NULL && cli_request(c, &request, &response) == CLI_OK)
+		answer = json_parse(buf_view(&response.out));
+	free(text);
+	if (json_is_false(json_object_get(answer, "has_rule")))
+		(void)fprintf(stderr,
+		              "%s: warning: no access rule applies to this key's user, groups or "
+		              "scopes, so it can use nothing. Compare their spelling with "
+		              "`erlmcp-admin show --rules`\n",
+		              c->program);
+}
+
 static int key_create_command(struct cli *c)
 {
 	static const char *const options[] = {"--groups", "--scopes", "--expires"};
 	const char *args[2 + 2 * ARRAY_LEN(options)] = {"create_key", cli_flag_value(c, "--user")};
 	bool valid = cli_flag_count(c, "--user") == 1;
 	size_t n = 2;
+	int code;
 
 	for (size_t i = 0; i < ARRAY_LEN(options); i++) {
 		if (!cli_flag_is_set(c, options[i]))
@@ -71,11 +100,18 @@ static int key_create_command(struct cli *c)
 		args[n++] = options[i] + 2;
 		args[n++] = cli_flag_value(c, options[i]);
 	}
-	if (valid)
-		return call_node(c, args, n, NULL);
-	(void)fprintf(stderr, "usage: erlmcp-admin key create --user NAME [--groups A,B] "
-	                      "[--scopes A,B] [--expires 90d]\n");
-	return CLI_USAGE;
+	if (!valid) {
+		(void)fprintf(stderr, "usage: erlmcp-admin key create --user NAME [--groups A,B] "
+		                      "[--scopes A,B] [--expires 90d]\n");
+		return CLI_USAGE;
+	}
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	if (code == CLI_OK)
+		code = send_command(c, "auth", args, n, NULL);
+	if (code == CLI_OK)
+		warn_if_no_rule_applies(c);
+	config_close(&c->config);
+	return code;
 }
 
 /* Give a node that has just started time to serve. Returns CLI_DOWN if it does not respond. */

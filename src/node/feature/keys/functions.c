@@ -156,11 +156,9 @@ static bool keep_user(struct api_call *call, size_t size)
 	return state != NULL;
 }
 
-/* Split a comma-separated list, which may be absent, into a new array. Returns NULL if an item is
- * not a valid name. */
-static json_t *split_names(struct bytes_view list)
+json_t *keys_split_names(const char *list)
 {
-	const char *item = list.len == 0 ? NULL : (const char *)list.at;
+	const char *item = list == NULL || list[0] == '\0' ? NULL : list;
 	json_t *names = json_array();
 
 	while (item != NULL) {
@@ -216,8 +214,8 @@ static bool parse_key_options(struct api_call *call, int64_t now_ms, struct user
 	    !api_option_text(call, options, "scopes", &scopes) ||
 	    !api_option_text(call, options, "expires", &expires))
 		return false;
-	ret->groups = split_names(groups);
-	ret->scopes = split_names(scopes);
+	ret->groups = keys_split_names((const char *)groups.at);
+	ret->scopes = keys_split_names((const char *)scopes.at);
 	if (options != NULL && term_map_size(options) != (size_t)(groups.at != NULL) +
 	                                                     (scopes.at != NULL) +
 	                                                     (expires.at != NULL))
