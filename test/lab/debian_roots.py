@@ -15,7 +15,7 @@ HOST_REPOSITORY = (
     "libcjose0 libcurl4 libjansson4 libuv1",  # erlmcp's package depends on them
     "libhttp-parser2.9 libyaml-0-2",  # the previous release also needs these
     "ca-certificates haproxy libatomic1 nodejs npm openssl python3-apt xz-utils",  # for the playbook
-    "certbot curl keepalived pebble",  # for tests
+    "certbot curl iproute2 iputils-ping keepalived pebble",  # for tests
     "git",  # npm recommends it, so it shows whether recommendations were installed
 )
 LOCAL_SOURCES = r"""

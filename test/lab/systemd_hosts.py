@@ -24,6 +24,10 @@ import debian_roots
 HOSTS_MAX = 9
 BOOT_MAX_S = 120
 SHUTDOWN_MAX_S = 400
+# Commands for nft that separate the host with a number from the others, but not from the operator.
+CUT = """add table bridge lab; add chain bridge lab cut {{ type filter hook forward priority 0; }};
+add rule bridge lab cut ip saddr 192.0.2.{0} drop; add rule bridge lab cut ip daddr 192.0.2.{0} drop"""
+REPAIR = "delete table bridge lab"
 
 # Arguments: the directory. Holds the operator's namespaces until its standard input closes.
 OPERATOR = r"""

@@ -17,15 +17,13 @@ from debian_package import STEP_MAX_S, package
 from init_deployment import steps_in
 from lab import wait_until
 from playbook import URL, skip_reason
-from systemd_hosts import SystemdHosts
+from systemd_hosts import CUT, REPAIR, SystemdHosts
 from team_deployment import SERVERS, Team
 
 pytestmark = pytest.mark.default_timeouts
 
 TAGS = (f"agent-{number}" for number in itertools.count())
 # The operator's machine is the bridge itself, so only traffic between hosts is forwarded.
-CUT = """add table bridge lab; add chain bridge lab cut {{ type filter hook forward priority 0; }};
-add rule bridge lab cut ip saddr 192.0.2.{0} drop; add rule bridge lab cut ip daddr 192.0.2.{0} drop"""
 
 
 @pytest.fixture(scope="module", name="team")
@@ -126,6 +124,6 @@ def test_clients_leave_the_host(team, number):
         check_served(team, agents)
         assert readiness().returncode == 7
 
-    hosts.run("nft", "delete table bridge lab")
+    hosts.run("nft", REPAIR)
     wait_until(lambda: "ready: ok" in readiness().stdout, STEP_MAX_S, "the host serves again")
     team.wait_healthy()

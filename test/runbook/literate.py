@@ -27,6 +27,9 @@ removes the cause without waiting for the recovery.
 
 A following text block shows the output, with standard error; outputs.py compares it. Copy it from
 the log of the test (pytest -s). Without a text block, only the exit code is checked.
+
+A following line such as "On host 1: `COMMAND`" has the command for hosts with systemd, which
+deploy/test_runbooks_on_hosts.py runs. "On hosts, ..." says what to do instead of one.
 """
 
 import glob
@@ -63,6 +66,7 @@ class Block:
         self.settings = {}
         self.script = ""
         self.shown = None  # the output on the page
+        self.on_hosts = None  # the line for hosts
 
     @property
     def given(self):
@@ -152,6 +156,9 @@ def blocks_of(path):
         elif lines[at].startswith("```text") and found:
             body, at = read_code_block(lines, at, where)
             found[-1].shown = "\n".join(body)
+        elif re.match(r"On (host \d:|each host:|hosts,) ", lines[at]) and found:
+            found[-1].on_hosts = lines[at]
+            at += 1
         elif lines[at].startswith("```"):
             _, at = read_code_block(lines, at, where)
         else:

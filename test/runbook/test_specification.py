@@ -82,3 +82,16 @@ def test_page():
 def test_outdated_page(old, new):
     """a missing row or deviation, and a renamed file or test, are each reported"""
     assert len(list(page_errors(PAGE.replace(old, new)))) == 1
+
+
+def test_each_docker_command_has_one_for_hosts():
+    """nobody has to translate RB-008 or RB-010 at night"""
+    blocks = [
+        block
+        for page, blocks in literate.runbooks().items()
+        if page.startswith(("RB-008", "RB-010"))
+        for block in blocks
+        if block.runs_in_containers() and "docker " in block.script
+    ]
+    assert blocks
+    assert [block.name for block in blocks if not block.on_hosts] == []
