@@ -1,15 +1,13 @@
-"""Summarize the team's and the company's results of measure_deployment.py for the README."""
+"""Summarize the team's and the company's results of measure_deployment.py for the README and the page."""
 
 import collections
 
 import conditions
-import deployment_company_report as company_report
 import deployment_report as team_report
 from deployment_company_report import RECOVERY_S, first_calls, median_ms
 from gateway_report import TOOLS, number, replace_block, table
 from matrix_report import paragraph
 
-PAGE = "doc/internals/gateway-performance.md"
 FAILOVERS = {"killed": ("kill", "kill"), "cut off": ("cut", "partition")}  # a fault and an event
 
 
@@ -17,17 +15,13 @@ def duration(ms):
     return f"{number(ms)} ms" if ms < 1000 else f"{ms / 1000:.1f} s"
 
 
-def latency_lines(team):
+def latency_sentence(team):
     """Only the team's run compares the gateway with a direct connection."""
-    medians, tails = (
-        [duration(team_report.added(team["rounds"], tool, share)) for tool in TOOLS]
-        for share in (0.5, 0.99)
+    costs = " and ".join(
+        f"**{duration(team_report.added(team['rounds'], tool, 0.5))} to a {name} call**"
+        for tool, name in TOOLS.items()
     )
-    costs = " and ".join(f"**{ms} to a {name} call**" for ms, name in zip(medians, TOOLS.values()))
-    return paragraph(
-        f"For a team, erlmcp adds {costs} at the median, and {' and '.join(tails)} at the 99th "
-        "percentile."
-    )
+    return f"For a team of {number(team['users'])}, erlmcp adds {costs} at the median."
 
 
 def failover_row(team, company, failover):
@@ -77,11 +71,14 @@ def distinct(texts):
     return " and ".join(dict.fromkeys(texts))
 
 
+def describe_machine(size):
+    return "{cpus} processors ({cpu})".format(**size["machine"])
+
+
 def condition_lines(team, company):
-    """tools/release/release.sh looks for the first words, up to the date."""
     sizes = team, company
     dates = distinct(size["date"] for size in sizes)
-    machines = distinct("{cpus} processors ({cpu})".format(**size["machine"]) for size in sizes)
+    machines = distinct(map(describe_machine, sizes))
     duplicates = sum(kind == "duplicate" for size in sizes for kind, _ in size["violations"])
     tls = "All connections had TLS."
     if not company["tls"]:
@@ -93,29 +90,26 @@ def condition_lines(team, company):
     )
 
 
-def missed_lines(team, company):
-    sizes = {
-        "team": (team_report.missed_targets(team), "the-recommended-deployment"),
-        "company": (company_report.failures(company), "a-company"),
-    }
-    lines = []
-    for name, (missed, anchor) in sizes.items():
-        if missed:
-            lines += [f"The [{name}'s run]({PAGE}#{anchor}) missed these targets:", ""]
-            lines += [*(f"- {text}." for text in missed), ""]
-    return lines
-
-
-def markdown(team, company):
-    return "\n".join(
-        latency_lines(team)
-        + table_lines(team, company)
-        + condition_lines(team, company)
-        + missed_lines(team, company)
+def headline_lines(team, company):
+    """tools/release/release.sh looks for the start of the last line, up to the date."""
+    _, after_kill, _ = failover_row(team, company, "killed")
+    return paragraph(
+        f"{latency_sentence(team)} In the first {RECOVERY_S} s after the leader is killed, the "
+        f"median call to a tool that takes {team['delay_ms']} ms takes **{after_kill}**."
+    ) + paragraph(
+        f"Measured with erlmcp {team['version']} on {team['date']}, on {describe_machine(team)}."
     )
 
 
-def publish(team, company, readme):
+def summary_lines(team, company):
+    return (
+        paragraph(latency_sentence(team))
+        + table_lines(team, company)
+        + condition_lines(team, company)
+    )
+
+
+def publish(team, company, readme, page):
     """Both results must have passed the checks in their own report's publish()."""
     if team["version"] != company["version"]:
         conditions.refuse(
@@ -123,4 +117,5 @@ def publish(team, company, readme):
             f"{company['version']}",
             "Measure both with one version",
         )
-    replace_block(readme, "figures", markdown(team, company))
+    replace_block(readme, "figures", "\n".join(headline_lines(team, company)))
+    replace_block(page, "summary", "\n".join(summary_lines(team, company)))

@@ -229,7 +229,7 @@ ALONE = {"nodes": 1.0, "clients": 0.2, "idle": 0.75}
 CROWDED = {"nodes": 1.0, "clients": 0.2, "idle": 0.1}
 BLOCKS = "".join(
     f"before\n<!-- {name}:begin -->\nold\n<!-- {name}:end -->\n"
-    for name in ("deployment", "figures", "company", "typical", "operations")
+    for name in ("deployment", "figures", "summary", "company", "typical", "operations")
 )
 
 
@@ -375,23 +375,24 @@ def publish_reports(monkeypatch, pages, *results):
 
 
 def test_readme(monkeypatch, pages):
-    """publishing both sizes writes one table, the conditions and the missed targets"""
+    """publishing both sizes writes three headlines, and their table and the missed targets on the page"""
     page, readme = pages
     company = company_result() | {"tls": False, "load_average": 0.4}
     assert publish_reports(monkeypatch, pages, company, team_result()) == 1
-    text = block(readme, "figures")
+    headlines, text = block(readme, "figures"), block(page, "summary")
+    assert "**1 ms to a mutating call** at the median." in headlines
+    assert "is killed, the median call to a tool that takes 150 ms takes **450 ms**." in headlines
     assert "| Median call to a tool that takes 150 ms | 152 ms | 150 ms |" in text
-    assert "**1 ms to a mutating call** at the median, and 9 ms and 9 ms at the 99th" in text
+    assert "**1 ms to a mutating call** at the median." in text
     assert "first 10 s after the leader is killed | 450 ms | 150 ms |" in text
     assert "first 10 s after the leader is cut off | 450 ms | 450 ms |" in text
     assert "| 9.0 s | 450 ms |" in text
     assert "| 18 / 18 of 90 calls | 0 / 0 of 300 calls |" in text
-    assert "\nMeasured with erlmcp 1.2.3 on 2030-01-02, on 2 processors (x)," in readme.read_text()
+    assert "\nMeasured with erlmcp 1.2.3 on 2030-01-02, on 2 processors (x)." in readme.read_text()
     assert "load averages of 0.2 and 0.4." in text
     assert "the company only to the upstreams" in text
     assert "ran twice: 0." in text
-    assert "#the-recommended-deployment) missed these targets: - Under twice the load" in text
-    assert "#a-company) missed these targets: - Leader cut off: the median in the first" in text
+    assert "missed" not in headlines
     assert "the median of 2 calls was 180 ms, or 1.2 times the usual one" in block(page, "company")
     assert "it kept 50% of its throughput" in block(page, "deployment")
     assert "the median in the first 10 s was 3.0 times" in block(page, "company")
@@ -453,6 +454,16 @@ def test_block_of_the_real_readme():
     """the README has the generated block, which names the version that was measured"""
     text = block(pathlib.Path(measure_deployment.README), "figures")
     assert re.search(r"Measured with erlmcp \d+\.\d+\.\d+ on ", text)
+
+
+def test_real_readme_is_short():
+    """the README has at most 800 words, and each of its figures is on the page too"""
+    readme = pathlib.Path(measure_deployment.README)
+    assert len(readme.read_text().split()) <= 800
+    figures = re.findall(r"\d[\d,.]* m?s\b", readme.read_text())
+    summary = block(pathlib.Path(measure_deployment.PAGE), "summary")
+    assert figures
+    assert [figure for figure in figures if not re.search(rf"\b{figure}\b", summary)] == []
 
 
 def test_gateways_are_published(pages):
