@@ -1,8 +1,8 @@
 #!/bin/sh
 # Writes or maintains a deployment. `erlmcp init` runs this, with the servers file on standard input:
 #
-#     init-deployment.sh PROGRAM_DIRECTORY DIRECTORY [--name NAME] [--remove HOST]... [HOST...]
-#     init-deployment.sh PROGRAM_DIRECTORY DIRECTORY --restore BACKUP
+#     init-deployment.sh PROGRAM_DIRECTORY DIRECTORY [--run] [--name NAME] [--remove HOST]... [--restart] [HOST...]
+#     init-deployment.sh PROGRAM_DIRECTORY DIRECTORY [--run] --restore BACKUP
 #
 #   HOST/         a node's settings, certificates, secrets key, servers and rules
 #   haproxy/      the load balancer's configuration, script and certificate
@@ -12,6 +12,10 @@
 #   .systemd      exists if each host runs the node and HAProxy as services
 #   .removed/     the directories of removed hosts
 #   .changed      the changed files that the operator has not been told about yet
+#   .imported     the checksum of the servers from --config
+#   .pending      what --run has still to do, or may find done by hand, with a line for each of these:
+#                 first-day, started, grow, leave NODE, address OF_A_REMOVED_HOST, restart HOST, and
+#                 restore CHECKSUM, which stays
 #
 # Directories appear by renaming, and erlmcp-hosts is updated last, so that an interrupted run can be
 # repeated.
@@ -29,6 +33,10 @@ ALARM_DAYS=21 # the default of tls_expiry_warning
 
 # shellcheck source=scripts/lib/init-steps.sh
 . "$scripts/lib/init-steps.sh"
+# shellcheck source=scripts/lib/init-run.sh
+. "$scripts/lib/init-run.sh"
+# shellcheck source=scripts/lib/init-hosts.sh
+. "$scripts/lib/init-hosts.sh"
 
 warn() { printf 'erlmcp: init: %s\n' "$*" >&2; }
 
@@ -45,8 +53,12 @@ is_loopback() { [ "$1" = localhost ] || { is_address "$1" && [ "${1%%.*}" = 127 
 lowercase() { printf %s "$1" | tr '[:upper:]' '[:lower:]'; }
 count() { echo "$1" | wc -w; }
 lists_host() { case "$1 " in *"@$2 "*) ;; *) return 1 ;; esac }
-uses_systemd() { [ -e .systemd ]; }
+uses_systemd() { [ -e "$dir/.systemd" ]; }
 mark_changed() { printf '%s\n' "$@" >>.changed; }
+is_pending() { grep -qsxF "$1" "$dir/.pending"; }
+list_pending() { sed -n "s/^$1 //p" .pending; }
+remember() { is_pending "$1" || echo "$1" >>.pending; }
+forget() { ! is_pending "$1" || sed -i "/^$1\$/d" .pending; }
 
 # Print a host's IPv4 address, or nothing. Debian maps a host's own name to a loopback address, which
 # would be wrong on any other host.
@@ -65,11 +77,13 @@ read_setting() { sed -n "s/^[[:space:]]*$2=//p" "$dir/$1/erlmcp.env" | tail -n 1
 
 # --- Planning -------------------------------------------------------------------------------------
 
-# Set dir, public_name, backup, and the lists added_hosts and removed_hosts.
+# Set dir, public_name, backup, run, restart, and the lists added_hosts and removed_hosts.
 parse_arguments() {
-	dir='' public_name='' backup='' added_hosts='' removed_hosts=''
+	dir='' public_name='' backup='' run=false restart=false added_hosts='' removed_hosts=''
 	while [ $# -gt 0 ]; do
 		case $1 in
+		--run) run=true ;;
+		--restart) restart=true ;;
 		--name)
 			shift
 			public_name=$(lowercase "$1")
@@ -139,11 +153,16 @@ check_node_directory() {
 	fi
 }
 
+was_removed() {
+	[ -e "$dir/$1" ] || [ -n "$(find "$dir/.removed" -maxdepth 1 -name "$1.????" 2>/dev/null)" ]
+}
+
 # Set kept_nodes and removed_nodes, which together are old_nodes.
 plan_removals() {
 	kept_nodes='' removed_nodes=''
 	for host in $removed_hosts; do
-		lists_host "$old_nodes" "$host" || fail 64 "cannot remove $host, which is not in the deployment"
+		lists_host "$old_nodes" "$host" || { $run && was_removed "$host"; } ||
+			fail 64 "cannot remove $host, which is not in the deployment"
 		case "$added_hosts " in *" $host "*) fail 64 "cannot both add and remove $host" ;; esac
 	done
 	for node in $old_nodes; do
@@ -182,6 +201,7 @@ plan_additions() {
 
 check_restore() {
 	[ -n "$old_nodes" ] || fail 64 "a restore needs the deployment's directory, which has the backup's keys"
+	! $restart || fail 64 "a restore starts all nodes; leave out --restart"
 	[ -z "$new_nodes$removed_nodes" ] || fail 64 "restore onto the old hosts' names first, and then add or remove hosts"
 	case $backup in *[[:cntrl:]\']*) fail 64 "the backup's path must have no single quotes or control characters" ;; esac
 	"$bin/erlmcp-admin" backup verify "$backup"
@@ -214,7 +234,15 @@ plan_url() {
 	[ "${public_name:-$host}" = "$host" ] ||
 		fail 64 "cannot change the name to $public_name, because clients and logins depend on $url"
 	public_name=${host:-$first}
-	[ -z "$servers" ] || warn "ignoring --config, because the deployment has its servers; change them with \`erlmcp-admin apply\`"
+}
+
+# The same file may be named again, as when an interrupted command is repeated.
+check_servers_unchanged() {
+	imported=$(cat "$dir/.imported" 2>/dev/null) || imported=$(checksum <"$dir/$(find_model)/servers.json")
+	[ "$imported" = "$(printf '%s\n' "$servers" | checksum)" ] ||
+		fail 64 "cannot use --config, because $dir was written from other servers. If no node has started" \
+			"yet, delete that directory and start over. Otherwise leave --config out, and change the" \
+			"servers with \`erlmcp-admin apply\`"
 }
 
 # --- Certificates ---------------------------------------------------------------------------------
@@ -301,6 +329,7 @@ write_first_files() {
 	cookie=$(openssl rand -hex 32)
 	"$bin/erlmcp-admin" secrets-key create .new/secrets.key >/dev/null
 	printf '%s\n' "$servers" >.new/servers.json
+	checksum <.new/servers.json >.imported
 	cat >.new/rules.json <<-END
 		{"rules": [
 		  {"groups": ["sre"], "upstreams": ["*"], "operator": true},
@@ -550,12 +579,40 @@ validate() {
 }
 
 # Without systemd, a node may still be running in its directory.
-put_away_removed_hosts() {
+put_away_hosts() {
 	uses_systemd || return 0
-	for host in $(hosts_of "$removed_nodes"); do
+	for host in $(hosts_of "$1"); do
 		[ -e "$host" ] || continue
 		mkdir -p .removed
 		mv -T "$host" "$(mktemp -d ".removed/$host.XXXX")"
+	done
+}
+
+# Only --run needs these, but it may follow a run without it.
+remember_changes() {
+	! $first_day || remember first-day
+	! $first_growth || remember grow
+	for node in $removed_nodes; do remember "leave $node"; done
+	[ -z "$removed_nodes" ] || [ ! -e haproxy/haproxy.cfg ] ||
+		for address in $(former_addresses); do remember "address $address"; done
+}
+
+# A node needs a restart for any new setting but those of a change of members.
+plan_restarts() {
+	restart_hosts=
+	if $restart || { has_changed "$first/erlmcp.env" && [ -z "$new_nodes$removed_nodes" ]; }; then
+		restart_hosts=$(hosts_of "$kept_nodes")
+	fi
+}
+
+validate_all() {
+	checked="$(find_model) $(hosts_of "$new_nodes")"
+	! $run || checked=$(hosts_of "$nodes")
+	# After the first day, warnings would be about servers and rules that `apply` may have replaced.
+	[ -n "$old_nodes" ] || validate "$(find_model)" >&2 || return
+	for host in $checked; do
+		# A new node lacks any further files that the settings name.
+		validate "$host" >/dev/null 2>&1 || validate "$host" >&2 || return
 	done
 }
 
@@ -567,7 +624,18 @@ old_nodes=
 plan_removals
 plan_additions
 plan_url
+[ -z "$old_nodes" ] || [ -z "$servers" ] || check_servers_unchanged
 [ -z "$backup" ] || check_restore
+first_day=false first_growth=false running=false stopped_hosts=
+[ -n "$old_nodes" ] || first_day=true
+[ "$(count "$old_nodes")" != 1 ] || [ -z "$new_nodes" ] || first_growth=true
+caller_directory=$PWD
+if $run; then
+	scratch=$(mktemp -d)
+	trap 'rm -rf "$scratch"' EXIT
+	trap 'exit 130' INT TERM HUP
+	check_hosts
+fi
 
 mkdir -p "$dir"
 cd "$dir"
@@ -580,6 +648,7 @@ if ! flock -n 9 || [ "$(xargs <erlmcp-hosts)" != "$old_nodes" ]; then
 fi
 [ -e .gitignore ] || printf '%s\n' '# This directory holds secrets.' '*' >.gitignore
 [ -n "$old_nodes" ] || is_loopback "$first" || : >.systemd
+remember_changes
 
 [ -z "$old_nodes" ] || renew_certificates
 for node in $new_nodes; do
@@ -599,23 +668,25 @@ done
 [ ! -e haproxy/haproxy.cfg ] || warn_about_new_addresses
 
 status=0
-# After the first day, warnings would be about servers and rules that `apply` may have replaced.
-[ -n "$old_nodes" ] || validate "$(find_model)" >&2 || status=$?
-for host in $(find_model) $(hosts_of "$new_nodes"); do
-	# A new node lacks any further files that the settings name.
-	[ "$status" != 0 ] || validate "$host" >/dev/null 2>&1 || validate "$host" >&2 || status=$?
-done
+validate_all || status=$?
 [ "$status" = 0 ] || warn "fix these errors in each node's directory before you continue"
-if [ -z "$new_nodes$removed_nodes$backup" ] && [ ! -e .changed ]; then
-	echo "Nothing needs to change. If a host has missed an earlier change, see $dir/steps.txt."
+plan_restarts
+if ! $run && [ -z "$new_nodes$removed_nodes$backup$restart_hosts" ] && [ ! -e .changed ]; then
+	echo "Nothing needs to change. To bring the hosts up to date with your edits, or with an earlier change, add --run."
 	print_chores
 	exit "$status"
 fi
-steps=$(print_steps)
-printf '\n=== %s\n%s\n' "$(date -u '+%F %R UTC')" "$steps" >>steps.txt
+put_away=$removed_nodes
+! $run || plan_run
+listed=$(steps)
+[ -z "$listed" ] || printf '\n=== %s\n%s\n' "$(date -u '+%F %R UTC')" "$listed" >>steps.txt
 echo "$nodes" | tr ' ' '\n' >erlmcp-hosts.new
 mv erlmcp-hosts.new erlmcp-hosts
 rm -f .changed
-put_away_removed_hosts
-printf '\n%s\n' "$steps"
-exit "$status"
+put_away_hosts "$put_away"
+if ! $run; then
+	printf '\n%s\n' "$listed"
+	exit "$status"
+fi
+[ "$status" = 0 ] || exit "$status"
+run_steps

@@ -1,16 +1,22 @@
-# Prints what the operator must do after a run of init-deployment.sh, whose variables it reads. Each
-# command is indented, and can be pasted.
+# The steps that follow a run of init-deployment.sh, whose variables it reads. This is their only
+# list: init-run.sh either prints it or carries it out. A printed command is indented, and can be pasted.
 #
 # With systemd, each host runs a node and HAProxy as services. Otherwise the operator runs the nodes
 # with --dir, and one HAProxy: in a trial on loopback addresses, or in a deployment from 0.8.0.
 # shellcheck shell=sh disable=SC2154
 
 INSTALL_FILES=/opt/erlmcp/scripts/install-files.sh
+STAGING=/var/backups/erlmcp-restore
 MAY_STOP='may-stop --wait 300'
 
-quote() { case $1 in *[!A-Za-z0-9_./-]*) printf "'%s'" "$1" ;; *) printf %s "$1" ;; esac }
+quote() {
+	case $1 in
+	'' | *[!A-Za-z0-9_./-]*) printf "'%s'" "$(printf '%s\n' "$1" | sed "s/'/'\\\\''/g")" ;;
+	*) printf %s "$1" ;;
+	esac
+}
+
 has_changed() { grep -qsxF "$1" .changed; }
-is_first_growth() { [ "$(count "$old_nodes")" = 1 ] && [ -n "$new_nodes" ]; }
 
 # list_changed DIRECTORY...: print their changed files on one line.
 list_changed() {
@@ -19,41 +25,60 @@ list_changed() {
 	done | sort -u | xargs
 }
 
-# local_command PROGRAM HOST ARGUMENTS
-local_command() {
-	program=$1
-	[ "$(realpath -q "$(command -v "$1")")" = "$bin/$1" ] || program=$(quote "$bin/$1")
-	echo "$program --dir $(quote "$dir/$2") $3"
+# Print the files that a host needs on one line.
+list_updates() { if $run; then xargs <"$scratch/changed-$1"; else list_changed "$1" haproxy; fi; }
+
+# host_command HOST PROGRAM ARGUMENTS
+host_command() {
+	if uses_systemd; then
+		echo "ssh $1 sudo $2 $3"
+		return
+	fi
+	program=$2
+	[ "$(realpath -q "$(command -v "$2")")" = "$bin/$2" ] || program=$(quote "$bin/$2")
+	printf '%s\n' "$program --dir $(quote "$dir/$1") $3"
 }
 
 # admin_command HOST ARGUMENTS
-admin_command() {
-	if uses_systemd; then echo "ssh $1 sudo erlmcp-admin $2"; else local_command erlmcp-admin "$@"; fi
-}
+admin_command() { host_command "$1" erlmcp-admin "$2"; }
 
 restart_command() {
-	if uses_systemd; then echo "ssh $1 sudo systemctl restart erlmcp"; else local_command erlmcp "$1" restart; fi
+	if uses_systemd; then echo "ssh $1 sudo systemctl restart erlmcp"; else host_command "$1" erlmcp restart; fi
 }
 
-# print_copy HOST FILES
-print_copy() { echo "  tar -C $(quote "$dir") -chf - $2 | ssh $1 sudo $INSTALL_FILES"; }
-
-print_new_hosts() {
+# start_command HOST [OTHER_UNIT]
+start_command() {
 	if uses_systemd; then
-		balancer=
-		[ ! -d haproxy ] || balancer=' haproxy'
+		echo "ssh $1 sudo systemctl enable --now erlmcp erlmcp-backup.timer${2:+ $2}"
+	else
+		host_command "$1" erlmcp start
+	fi
+}
+
+balancer_unit() { [ ! -d haproxy ] || echo haproxy; }
+
+# copy HOST FILES
+copy() { step "tar -C $(quote "$dir") -chf - $2 | ssh $1 sudo $INSTALL_FILES"; }
+copy_all() { copy "$1" "$(echo "$1 $(balancer_unit)" | xargs)"; }
+
+start_new_hosts() {
+	if uses_systemd; then
 		echo "Install and start the services. Each new host needs the packages erlmcp and haproxy,"
 		echo "and the programs that your servers use:"
-		for host in $(hosts_of "$new_nodes"); do
-			print_copy "$host" "$host$balancer"
-			echo "  ssh $host sudo systemctl enable --now erlmcp erlmcp-backup.timer$balancer"
-		done
-		return
+	else
+		is_loopback "$first" || echo "Copy each new host's directory to that host, and never ca/." \
+			"Run its commands there, as the user who owns the copy."
+		echo "Start:"
 	fi
-	is_loopback "$first" || echo "Copy each new host's directory to that host, and never ca/." \
-		"Run its commands there, as the user who owns the copy."
-	echo "Start:"
-	for host in $(hosts_of "$new_nodes"); do echo "  $(local_command erlmcp "$host" start)"; done
+	for host in $(hosts_of "$new_nodes"); do
+		! uses_systemd || copy_all "$host"
+		step "$(start_command "$host" "$(balancer_unit)")"
+	done
+}
+
+start_stopped_hosts() {
+	echo "Start the stopped nodes:"
+	for host in $stopped_hosts; do step "$(start_command "$host" "$(balancer_unit)")"; done
 }
 
 # Only master-worker mode (-W) keeps the connections and the internal socket during a reload.
@@ -61,99 +86,111 @@ balancer_command() {
 	# An ordinary user's PATH on Debian lacks /usr/sbin.
 	haproxy=haproxy
 	command -v haproxy >/dev/null || haproxy=/usr/sbin/haproxy
-	echo "$haproxy -W -D -f $(quote "$dir/haproxy/haproxy.cfg") -p $(quote "$dir/haproxy/haproxy.pid")"
+	printf '%s\n' "$haproxy -W -D -f $(quote "$dir/haproxy/haproxy.cfg") -p $(quote "$dir/haproxy/haproxy.pid")"
 }
 
-print_own_balancer() {
-	pid_file=$(quote "$dir/haproxy/haproxy.pid")
-	start=$(balancer_command)
-	if [ -z "$old_nodes" ]; then
-		echo "  $start"
+start_own_balancer() {
+	if $run; then
+		balancer_runs && is_stopped=false || is_stopped=true
+	else
+		[ -n "$backup" ] && is_stopped=true || is_stopped=$first_day
+	fi
+	if $is_stopped; then
+		step "$(balancer_command)"
 		return
 	fi
 	echo "Reload the load balancer, which keeps its calls:"
-	echo "  kill -USR2 \"\$(cat $pid_file)\""
-	[ -e haproxy/haproxy.pid ] || echo "If it has no such file, stop it, and start it with: $start"
+	step "kill -USR2 \"\$(cat $(quote "$dir/haproxy/haproxy.pid"))\""
+	[ -e haproxy/haproxy.pid ] || echo "If it has no such file, stop it, and start it with: $(balancer_command)"
 }
 
-print_changed_files() {
+update_hosts() {
+	heading="Update the existing hosts. HAProxy and the nodes load new certificates without failing a call:"
+	for host in $(hosts_of "$kept_nodes"); do
+		files=$(list_updates "$host")
+		[ -n "$files" ] || continue
+		[ -z "$heading" ] || echo "$heading"
+		heading=
+		copy "$host" "$files"
+	done
+}
+
+update_own_processes() {
 	# shellcheck disable=SC2046
-	[ -n "$(list_changed $(hosts_of "$kept_nodes") haproxy)" ] || return 0
-	if uses_systemd; then
-		echo "Update the existing hosts. HAProxy and the nodes load new certificates without failing a call:"
-		for host in $(hosts_of "$kept_nodes"); do
-			files=$(list_changed "$host" haproxy)
-			[ -z "$files" ] || print_copy "$host" "$files"
-		done
-		return
-	fi
-	if ! is_loopback "$first"; then
+	if ! $first_day && ! is_loopback "$first" && [ -n "$(list_changed $(hosts_of "$kept_nodes") haproxy)" ]; then
 		echo "Copy these files over their counterparts, but keep any edits that you have made there:"
 		for host in $(hosts_of "$kept_nodes") haproxy; do
 			files=$(list_changed "$host")
 			[ -z "$files" ] || echo "- to $host: $files"
 		done
 	fi
-	[ -z "$(list_changed haproxy)" ] || print_own_balancer
+	if $run || $first_day || [ -n "$(list_changed haproxy)" ]; then start_own_balancer; fi
 }
 
-print_redirection() {
+redirect_clients() {
 	if ! lists_host "$removed_nodes" "$public_name"; then
-		echo "First make sure that $public_name no longer leads to$removed_hosts, but to a host with HAProxy."
+		ask "First make sure that $public_name no longer leads to$removed_hosts, but to a host with HAProxy." avoids_removed_hosts
 		return
 	fi
-	echo "The URL is $url, so first give another host the name or address $public_name, or no client can connect."
+	ask "The URL is $url, so first give another host the name or address $public_name, or no client can connect." has_moved_to_a_member
 	uses_systemd || echo "Start HAProxy there, and put that host in ERLMCP_HTTP_TRUSTED_PROXIES in each erlmcp.env."
 }
 
-print_removals() {
+remove_members() {
+	await_cluster
 	# A new node agrees only once it has joined.
 	asked=$(hosts_of "${new_nodes:-$nodes}" | cut -d ' ' -f 1)
 	echo "Remove the members, and do not stop them first. This waits until the cluster can spare each,"
 	echo "and until one that runs has handed over its users' files:"
 	for node in $removed_nodes; do
-		leave=$(admin_command "$asked" "cluster leave --when-safe $node")
-		if uses_systemd; then
-			echo "  $leave"
-		else
-			echo "  $leave &&"
-			echo "    rm -r $(quote "$dir/${node#*@}")"
-		fi
+		is_done has_left "$node" "$asked" ||
+			step "$(admin_command "$asked" "cluster leave --when-safe $node")" has_left "$node" "$asked"
 	done
 	if uses_systemd; then
-		echo "Once that has succeeded, run on each removed host: sudo systemctl disable --now erlmcp erlmcp-backup.timer haproxy"
+		tell "Once the cluster has removed$removed_hosts, run there: sudo systemctl disable --now erlmcp erlmcp-backup.timer haproxy"
+	else
+		for host in $removed_hosts; do tell "Once the cluster has removed $host, run: rm -r $(quote "$dir/$host")"; done
 	fi
-	is_loopback "$first" || echo "Copy its backups elsewhere. Then erase its disk, which has the cluster's secrets."
+	is_loopback "$first" || tell "Copy its backups elsewhere. Then erase its disk, which has the cluster's secrets."
 }
 
-# A node reloads the trusted proxies, and needs new seeds only when it starts, or has none yet. Other
-# settings need a restart: an unwatched certificate expires without an alarm.
-print_restarts() {
-	has_changed "$first/erlmcp.env" || return 0
-	if is_first_growth; then
-		# may-stop says no while a node is unknown, and yes once it is known but has no vote.
-		new_node=$(echo "$new_nodes" | cut -d ' ' -f 2)
-		echo "Restart $first once it sees a new node. That interrupts service for a few seconds:"
-		echo "  $(admin_command "$first" "may-stop --wait 60 $new_node") && $(restart_command "$first")"
-	elif [ -n "$new_nodes$removed_nodes" ]; then
-		echo "The other nodes need no restart."
-	elif [ "$(count "$nodes")" -lt 3 ]; then
-		echo "Do not restart a node for its new erlmcp.env yet: with fewer than three, that stops the cluster."
+# may-stop says no while a node is unknown, and yes once it is known but has no vote.
+restart_first_host() {
+	new_node=$(echo "$nodes" | cut -d ' ' -f 2)
+	echo "Restart $first once it sees a new node. That interrupts service for a few seconds:"
+	step "$(admin_command "$first" "may-stop --wait 60 $new_node") && $(restart_command "$first")"
+	! $running || { forget grow && forget "restart $first"; }
+}
+
+# A node that does not serve, perhaps because of a bad setting, cannot check the quorum itself.
+may_stop_command() {
+	if is_done has_no_service "$1"; then
+		other=$(hosts_of "$kept_nodes" | tr ' ' '\n' | grep -vxF "$1" | head -n 1)
+		admin_command "$other" "$MAY_STOP $(echo "$nodes" | tr ' ' '\n' | grep "@$1\$")"
 	else
+		admin_command "$1" "$MAY_STOP"
+	fi
+}
+
+restart_nodes() {
+	if [ "$(count "$nodes")" -ge 3 ]; then
 		echo "Restart the existing nodes in this order. may-stop waits until the cluster can spare each:"
-		for host in $(hosts_of "$kept_nodes"); do
-			echo "  $(admin_command "$host" "$MAY_STOP") &&"
-			echo "    $(restart_command "$host")"
-		done
-	fi
-}
-
-start_command() {
-	if uses_systemd; then
-		echo "ssh $1 sudo systemctl enable --now erlmcp erlmcp-backup.timer"
+	elif $restart; then
+		echo "Restart the nodes. With fewer than three, that interrupts service for a few seconds:"
 	else
-		local_command erlmcp "$1" start
+		tell "The new settings need a restart, which stops a cluster of fewer than three nodes for a few seconds." \
+			"When that suits you, run: erlmcp init $(quote "$dir") --restart --run"
+		return
 	fi
+	and=$(printf ' &&\n    ')
+	for host in $restart_hosts; do
+		checks=
+		# `erlmcp restart` validates by itself.
+		! uses_systemd || checks="ssh $host sudo -u erlmcp erlmcp validate$and"
+		[ "$(count "$nodes")" -lt 3 ] || checks=$checks$(may_stop_command "$host")$and
+		step "$checks$(restart_command "$host")"
+		! $running || forget "restart $host"
+	done
 }
 
 # A restore finds later removals of users in the newest backup, and withholds their files. Print a
@@ -164,134 +201,166 @@ print_newest_backup() ( # cluster ID
 	[ "$newest" = "$backup" ] || [ ! -f "$newest" ] || printf ' %s' "$(quote "${newest##*/}")"
 )
 
-# print_restore_with_packs HOST PACKS OPTIONS
-print_restore_with_packs() {
+# restore_command HOST PACKS OPTIONS
+restore_command() {
 	if ! uses_systemd; then
-		echo "  $(admin_command "$1" "restore $(quote "$backup")$3")"
-		return
+		admin_command "$1" "restore $(quote "$backup")$3"
+	elif [ ! -d "${backup%/*}/$2" ]; then
+		printf '%s\n' "$(admin_command "$1" "restore -$3") <$(quote "$backup")"
+	else
+		escaped=$(quote "${backup##*/}" | sed 's/["$`\\]/\\&/g')
+		printf '%s\n' "ssh $1 \"sudo erlmcp-admin restore $STAGING/$escaped$3\""
 	fi
-	staging=/var/backups/erlmcp-restore
-	name=$(quote "${backup##*/}")
-	escaped=$(printf '%s\n' "$name" | sed 's/["$`\\]/\\&/g')
-	echo "  tar -C $(quote "${backup%/*}/") -cf - -- $name$(print_newest_backup "${2%.packs}") $2 |" \
-		"ssh $1 'sudo install -d -m 700 $staging && sudo tar -C $staging -xf -' &&"
-	echo "    ssh $1 \"sudo erlmcp-admin restore $staging/$escaped$3 && sudo rm -r $staging\""
 }
 
-print_restore_commands() {
+# restore_on HOST PACKS OPTIONS
+restore_on() {
+	if is_done has_fact "$1" data; then
+		! uses_systemd || step "ssh $1 sudo rm -rf $STAGING"
+		return
+	fi
+	cleanup=
+	if uses_systemd && [ -d "${backup%/*}/$2" ]; then
+		files="$(quote "${backup##*/}")$(print_newest_backup "${2%.packs}") $2"
+		step "tar -C $(quote "${backup%/*}/") -cf - -- $files | ssh $1 'sudo install -d -m 700 $STAGING && sudo tar -C $STAGING -xf -'"
+		cleanup=" && ssh $1 sudo rm -r $STAGING"
+	fi
+	if $running && [ -z "$3" ]; then
+		confirm_missing_packs "$(restore_command "$1" "$2" ' --dry-run')" "$(restore_command "$@")$cleanup"
+	fi
+	step "$(restore_command "$@")$cleanup"
+}
+
+restore_data() {
 	packs=$("$bin/erlmcp-admin" backup verify "$backup" | sed -n 's/^cluster  *//p').packs
 	if [ ! -d "${backup%/*}/$packs" ]; then
 		echo "No users' files will be restored, because $packs is not beside the backup."
 		echo "Restore on one host:"
-		echo "  $(admin_command "$first" "restore -") <$(quote "$backup")"
+		restore_on "$first" "$packs" ''
 		return
 	fi
-	echo "Users' files come from $packs beside the backup. First copy the contents of"
-	echo "every host's directory of that name into it. Then restore on one host, and give the others"
-	echo "the files that they had:"
-	print_restore_with_packs "$first" "$packs" ''
+	echo "Users' files come from $packs beside the backup, which needs the contents of"
+	echo "every host's directory of that name. Restore on one host, and give the others the files"
+	echo "that they had:"
+	restore_on "$first" "$packs" ''
 	for host in $(hosts_of "$nodes"); do
-		[ "$host" = "$first" ] || print_restore_with_packs "$host" "$packs" ' --packs-only'
+		[ "$host" = "$first" ] || restore_on "$host" "$packs" ' --packs-only'
 	done
 }
 
-print_restore() {
-	echo "These steps are for hosts without data. On any other, first stop HAProxy and the node, and"
-	echo "empty the data directory (doc/operations/backups.md)."
+restore_cluster() {
+	$run || printf '%s\n' "These steps are for hosts without data. On any other, first stop HAProxy and the node, and" \
+		"empty the data directory (doc/operations/backups.md)."
 	if uses_systemd; then
-		balancer=
-		[ ! -d haproxy ] || balancer=' haproxy'
 		echo "Copy the files. Each host needs the packages erlmcp and haproxy, and the programs that"
 		echo "your servers use:"
-		for host in $(hosts_of "$nodes"); do print_copy "$host" "$host$balancer"; done
+		for host in $(hosts_of "$nodes"); do is_done has_fact "$host" data || copy_all "$host"; done
 	fi
-	print_restore_commands
+	restore_data
 	echo "Start all nodes. They serve once a majority has joined, but clients still get 503:"
-	for host in $(hosts_of "$nodes"); do echo "  $(start_command "$host")"; done
-	if [ -d haproxy ] && ! uses_systemd; then echo "  $(balancer_command)"; fi
-	echo "Repeat any blocks and changes of the rules that came after the backup. \`erlmcp-admin user list\`"
-	echo "and \`erlmcp-admin show\` print what it has. Only then let clients in, and add --except ID,USER,..."
-	echo "for the API keys that you have revoked since:"
-	echo "  $(admin_command "$first" "key reinstate")"
+	for host in $(hosts_of "$nodes"); do is_done has_fact "$host" active || step "$(start_command "$host")"; done
+	if [ -d haproxy ] && ! uses_systemd; then start_own_balancer; fi
+	await_cluster
+	tell "Repeat any blocks and changes of the rules that came after the backup. \`erlmcp-admin user list\`" \
+		"and \`erlmcp-admin show\` print what it has. Only then let clients in, and add --except ID,USER,..." \
+		"for the API keys that you have revoked since:" \
+		"  $(admin_command "$first" "key reinstate")"
 }
 
 # These lines are not indented, because they are not steps to follow now.
 print_chores() {
-	set_secret="$(admin_command "$first" "secret set NAME") <TOKEN_FILE"
-	echo "When you need to:"
-	echo "- store or rotate a server's token, which its entry names as \${secret:NAME}: $set_secret"
-	echo "- add or change servers, in the output of \`erlmcp-admin show --servers\`, because a file replaces" \
-		"all of them: $(admin_command "$first" "apply --servers -") <SERVERS_FILE"
-	echo "- replace a dead host: erlmcp init $(quote "$dir") --remove OLD_HOST NEW_HOST"
+	init="erlmcp init $(quote "$dir") --run"
+	tell "When you need to:" \
+		"- store or rotate a server's token, which its entry names as \${secret:NAME}: $(admin_command "$first" "secret set NAME") <TOKEN_FILE" \
+		"- add or change servers, in the output of \`erlmcp-admin show --servers\`, because a file replaces all of them: $(admin_command "$first" "apply --servers -") <SERVERS_FILE" \
+		"- replace a dead host: $init --remove OLD_HOST NEW_HOST"
 	if uses_systemd; then
-		echo "- copy the hourly backups off each HOST, which you must do regularly: mkdir -p backups &&" \
-			"ssh HOST sudo tar -C /var/backups/erlmcp -cf - . | tar -C backups -xf -"
+		tell "- renew the certificates, or apply your edits of each HOST/erlmcp.env: $init" \
+			"- copy the hourly backups off each HOST, which you must do regularly: mkdir -p backups && ssh HOST sudo tar -C /var/backups/erlmcp -cf - . | tar -C backups -xf -"
 	fi
-	echo "- restore after all disks are lost: erlmcp init $(quote "$dir") --restore BACKUP_FILE"
+	tell "- restore after all disks are lost: $init --restore BACKUP_FILE"
 }
 
-print_missing_secrets() {
-	secrets=$(printf '%s\n' "$servers" | grep -Eo '[$][{]secret:[A-Za-z0-9][A-Za-z0-9_.-]*' | cut -d : -f 2 | sort -u)
+store_secrets() {
+	secrets=$(grep -Eo '[$][{]secret:[A-Za-z0-9][A-Za-z0-9_.-]*' "$(find_model)/servers.json" | cut -d : -f 2 | sort -u)
 	[ -n "$secrets" ] || return 0
 	echo "Store each shared secret. A server does not start until it has its secrets:"
-	for secret in $secrets; do echo "  $(admin_command "$first" "secret set $secret") <$secret.token"; done
+	for secret in $secrets; do
+		is_done has_secret "$secret" && continue
+		! $running || ask "Put the value of $secret in $caller_directory/$secret.token." has_file "$secret.token"
+		step "$(admin_command "$first" "secret set $secret") <$secret.token"
+	done
 }
 
-print_connection() {
-	echo "After a few seconds, when the cluster serves, create a personal key:"
-	echo "  $(admin_command "$first" "key create --user $(quote "${SUDO_USER:-${USER:-admin}}") --groups sre")"
-	print_missing_secrets
-	echo "Connect a client with that KEY and the CA's certificate:"
-	echo "  claude mcp add --scope user --transport http erlmcp $url/mcp \\"
-	echo '    --header "Authorization: Bearer KEY"'
-	echo "  NODE_EXTRA_CA_CERTS=$(quote "$dir/ca/ca.pem") claude"
+connect_first_client() {
+	$run && when=Create || when='After a few seconds, when the cluster serves, create'
+	tell "$when a personal key:" \
+		"  $(admin_command "$first" "key create --user $(quote "${SUDO_USER:-${USER:-admin}}") --groups sre")"
+	store_secrets
+	tell "Connect a client with that KEY and the CA's certificate:" \
+		"  claude mcp add --scope user --transport http erlmcp $url/mcp \\" \
+		'    --header "Authorization: Bearer KEY"' \
+		"  NODE_EXTRA_CA_CERTS=$(quote "$dir/ca/ca.pem") claude"
 	if lists_host "$nodes" "$public_name" && ! is_loopback "$first"; then
-		echo "This URL depends on $first. For one that outlasts any host, start over with --name."
+		tell "This URL depends on $first. For one that outlasts any host, start over with --name."
 	fi
 }
 
-print_notes_for_new_hosts() {
+advise_on_new_hosts() {
 	servers_file=$(find_model)/servers.json
 	if [ "$(count "$nodes")" = 2 ]; then
-		echo "Two nodes stop serving if either fails. Add a third."
+		tell "Two nodes stop serving if either fails. Add a third."
 	fi
 	if [ "$(count "$nodes")" -gt 1 ] && ! is_loopback "$first"; then
-		echo "Any host can run a server, so files that servers read or write need shared storage."
-		echo "On each host, \`erlmcp-admin doctor\` names a granted path that it cannot use."
+		tell "Any host can run a server, so files that servers read or write need shared storage." \
+			"On each host, \`erlmcp-admin doctor\` names a granted path that it cannot use."
 	fi
-	if uses_systemd && [ -z "$old_nodes" ] && grep -Eq '/home/|/root/' "$servers_file"; then
-		echo "The service cannot see home directories. Check the paths in servers.json."
+	if uses_systemd && $first_day && grep -Eq '/home/|/root/' "$servers_file"; then
+		tell "The service cannot see home directories. Check the paths in servers.json."
 	fi
 	# 0.8.0 used the first node's own port. Logins and redirect URIs depend on it, so it stays.
-	if is_first_growth && [ "$url" = "https://$first:8080" ]; then
-		echo "Clients of $url have no failover. With a key, they can use https://$first:8443/mcp."
+	if $first_growth && [ "$url" = "https://$first:8080" ]; then
+		tell "Clients of $url have no failover. With a key, they can use https://$first:8443/mcp."
 	fi
 }
 
-print_steps() {
+point_name_at_hosts() {
+	if lists_host "$nodes" "$public_name" || is_address "$public_name"; then return; fi
+	record="In DNS, point $public_name at: $(hosts_of "$nodes" | xargs)"
+	if ! is_done leads_to_cluster; then
+		ask "$record" false
+	elif ! leads_to_all; then
+		tell "$record"
+	fi
+	[ "$(count "$nodes")" -lt 2 ] ||
+		tell "DNS cannot move clients off a host that has gone silent; a floating address can (doc/guides/load-balancers.md)."
+}
+
+steps() {
 	if [ -n "$backup" ]; then
-		print_restore
+		restore_cluster
 		return
 	fi
-	[ -z "$removed_nodes" ] || is_loopback "$first" || print_redirection
-	[ -z "$new_nodes" ] || print_new_hosts
-	if is_first_growth; then
+	[ -z "$removed_nodes" ] || is_loopback "$first" || redirect_clients
+	[ -z "$new_nodes" ] || start_new_hosts
+	if $first_growth && ! $run; then
 		echo "Check that $first lists the new nodes. After its restart, it serves only once one has joined:"
-		echo "  $(admin_command "$first" status)"
+		step "$(admin_command "$first" status)"
 	fi
-	if [ -n "$old_nodes" ]; then
-		print_changed_files
-		[ -z "$removed_nodes" ] || print_removals
-		print_restarts
-	elif ! uses_systemd; then
-		print_own_balancer
+	if uses_systemd; then update_hosts; else update_own_processes; fi
+	[ -z "$stopped_hosts" ] || start_stopped_hosts
+	! $first_growth || restart_first_host
+	[ -z "$removed_nodes" ] || remove_members
+	if [ -n "$restart_hosts" ]; then
+		restart_nodes
+	elif ! $first_day && ! $first_growth && [ -n "$new_nodes$removed_nodes" ]; then
+		echo "The other nodes need no restart."
 	fi
-	if [ -n "$new_nodes" ] && uses_systemd && ! lists_host "$nodes" "$public_name" && ! is_address "$public_name"; then
-		echo "In DNS, point $public_name at: $(hosts_of "$nodes" | xargs)"
-		[ "$(count "$nodes")" -lt 2 ] ||
-			echo "DNS cannot move clients off a host that has gone silent; a floating address can (doc/guides/load-balancers.md)."
-	fi
-	[ -n "$old_nodes" ] || print_connection
-	[ -z "$new_nodes" ] || print_notes_for_new_hosts
-	[ -n "$old_nodes" ] || print_chores
+	await_cluster
+	has_new_hosts=$first_day
+	[ -z "$new_nodes" ] || has_new_hosts=true
+	if $has_new_hosts && uses_systemd; then point_name_at_hosts; fi
+	! $first_day || connect_first_client
+	! $has_new_hosts || advise_on_new_hosts
+	! $first_day || print_chores
 }

@@ -10,7 +10,7 @@ erl_exe = executable('erl', erl_src, dependencies: erl_deps, install: true)
 erlmcp_src = files('erlmcp/local_cluster.c', 'erlmcp/local_config.c', 'erlmcp/log_filter.c',
   'erlmcp/main.c', 'erlmcp/run.c', 'erlmcp/serve.c', 'erlmcp/serve_nodes.c', 'erlmcp/stdio.c',
   'erlmcp/supervisor.c', 'erlmcp/upstream_command.c', 'erlmcp/validate.c')
-erlmcp_src += files('erlmcp/init.c')
+erlmcp_src += files('erlmcp/init.c', 'erlmcp/init_filter.c')
 # `erlmcp init` finds its script in ../scripts, as in an installation.
 run_command('ln', '-sfnr', meson.project_source_root() / 'scripts',
   meson.project_build_root() / 'src/scripts', check: true)

@@ -9,7 +9,6 @@ import shutil
 
 
 import guides
-import outputs
 from busy_deployment import SERVER, STATES
 from certificates import Authority
 from debian_package import STEP_MAX_S
@@ -78,15 +77,9 @@ class Team(InitDeployment):
             "\n".join([*lines, f"192.0.2.{number} mcp.example.com\n"])
         )
 
-    def init(self, heading):
-        """Run the command in a section of the guide. Return the steps that it prints for the hosts."""
-        [(command, shown)] = guides.exchanges(guides.blocks(GUIDE, "console", heading)[0])
-        printed = self.shell(command)
-        as_in_guide = re.sub(r"erlmcp: warning: .*\n", "", printed).replace(
-            str(self.directory), "/srv"
-        )
-        assert outputs.difference(shown, as_in_guide) is None
-        return steps_in(printed)
+    def init(self, arguments=""):
+        """Return the steps that `erlmcp init` prints for the hosts."""
+        return steps_in(self.shell(f"erlmcp init team {arguments}"))
 
     @contextlib.contextmanager
     def outage(self):
@@ -115,7 +108,7 @@ class Team(InitDeployment):
         self.install_packages(1)
         self.write("mcp.json", {"mcpServers": SERVERS})
         self.point_name_at(1)
-        *steps, create_key = self.init("The first day")
+        *steps, create_key = self.init("--config mcp.json --name mcp.example.com node1")
         self.follow(steps)
         wait_until(lambda: self.status(1).get("serving"), STEP_MAX_S, "the node serves")
         self.alice = re.search(r"erlmcp_\S+", self.shell(create_key))[0]
@@ -130,7 +123,7 @@ class Team(InitDeployment):
 
     def grow(self):
         self.install_packages(2, 3)
-        *steps, restart = self.init("Growing to three hosts")
+        *steps, restart = self.init("node2 node3")
         assert "is not a known member" in self.shell(restart.replace("--wait 60", ""), check=False)
         self.follow(steps)
         with self.outage():
@@ -161,7 +154,7 @@ class Team(InitDeployment):
             "the balancer's certificate raises an alarm",
         )
         pids = self.pids()
-        self.follow(self.init("Renewing the certificates"))
+        self.follow(self.init())
         self.wait_healthy()
         assert self.pids() == pids
         for number in self.hosts.machines:
@@ -186,7 +179,7 @@ class Team(InitDeployment):
             self.hosts.run("cat", "disks/1/upper/srv/lab/effects.txt").stdout.split()
         )
         pids = self.pids()[:2]
-        self.follow(self.init("Replacing a dead host"))
+        self.follow(self.init("--remove node1 node4"))
         self.wait_healthy()
         assert self.pids()[:2] == pids
         self.on_all("! grep node1 /etc/haproxy/haproxy.cfg /etc/erlmcp/erlmcp.env")

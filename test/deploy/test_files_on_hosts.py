@@ -232,7 +232,7 @@ class Office(InitDeployment):
         for_each(self.notebooks, self.save)
         with self.writing(residents[:N_BUSY]):
             self.follow([leave])
-            self.hosts.ssh(old, re.search(r"run on each removed host: (.*)", printed)[1])
+            self.hosts.ssh(old, re.search(r"run there: (.*)", printed)[1])
             self.hosts.destroy(old)
         self.admit(new)
         self.check_nothing_lost()

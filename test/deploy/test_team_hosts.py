@@ -1,7 +1,7 @@
 """Follows the guide "Deploy for a team" on hosts with systemd, until the playbook adopts the cluster.
 
-It runs the guide's `erlmcp init` commands, compares their output with the page, and runs the steps that
-they print. Meanwhile, official clients keep calling one URL.
+It runs `erlmcp init` without --run, and pastes the steps that it prints. test_init_run_on_hosts.py has
+the guide's own commands. Meanwhile, official clients keep calling one URL.
 """
 
 import re

@@ -65,6 +65,31 @@ def test_adding_hosts(tmp_path):
     assert contents(team) == after
 
 
+def test_changed_servers_file(tmp_path):
+    """a --config that cannot take effect is refused, but the first one may be named again"""
+    team = one_node(tmp_path)
+    (team / "192.0.2.1/servers.json").write_text('{"mcpServers": {}}')
+    deploy(tmp_path, "192.0.2.1")
+    before = contents(team)
+    (tmp_path / "mcp.json").write_text('{"mcpServers": {"b": {"command": "cat"}}}')
+    refused = init(tmp_path, "team", "--config", "mcp.json", "192.0.2.2", status=64)
+    assert "start over" in refused.stderr
+    assert contents(team) == before
+
+
+def test_steps_of_a_restart(tmp_path):
+    """each node is validated and can be spared before it restarts"""
+    three_nodes(tmp_path)
+    assert [step.split(" &&\n    ") for step in commands(init(tmp_path, "team", "--restart"))] == [
+        [
+            f"ssh 192.0.2.{number} sudo -u erlmcp erlmcp validate",
+            f"ssh 192.0.2.{number} sudo erlmcp-admin may-stop --wait 300",
+            f"ssh 192.0.2.{number} sudo systemctl restart erlmcp",
+        ]
+        for number in (1, 2, 3)
+    ]
+
+
 def deploy(directory, *arguments):
     (directory / "mcp.json").write_text('{"mcpServers": {"a": {"command": "cat"}}}')
     return init(directory, "team", "--config", "mcp.json", *arguments)
@@ -214,8 +239,9 @@ def test_steps_of_a_restore_with_packs(tmp_path):
             f"tar -C '{backup.parent}/' -cf - -- my.backup {packs} | ssh 192.0.2.{number} "
             in output
         )
-        restore = f"sudo erlmcp-admin restore {staging}/my.backup{option} && sudo rm -r {staging}"
-        assert f'ssh 192.0.2.{number} "{restore}"' in output
+        restore = f"sudo erlmcp-admin restore {staging}/my.backup{option}"
+        cleanup = f"ssh 192.0.2.{number} sudo rm -r {staging}"
+        assert f'ssh 192.0.2.{number} "{restore}" && {cleanup}' in output
     assert output.index("--packs-only") < output.index("systemctl enable")
 
 

@@ -93,7 +93,8 @@ static char **build_script_arguments(const struct cli *c)
 		if (strcmp(c->flags[i].name, SERVERS_FLAG) == 0)
 			continue;
 		args[n++] = xstrdup(c->flags[i].name);
-		args[n++] = xstrdup(c->flags[i].value);
+		if (c->flags[i].value != NULL)
+			args[n++] = xstrdup(c->flags[i].value);
 	}
 	for (size_t i = 0; i < c->n_args; i++)
 		args[n++] = xstrdup(c->args[i]);

@@ -4,8 +4,9 @@
 
 struct cli;
 
-#define INIT_ARGS \
-	"DIRECTORY [--config FILE] [--name NAME] [--remove HOST] [--restore FILE] [HOST...]"
+#define INIT_ARGS                                                                      \
+	"DIRECTORY [--run] [--config FILE] [--name NAME] [--remove HOST] [--restart] " \
+	"[--restore FILE] [HOST...]"
 
 /* Run `erlmcp init`: read the servers file, and replace this process with
  * scripts/init-deployment.sh. Returns an exit code only after printing an error. */

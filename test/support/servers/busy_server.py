@@ -49,7 +49,7 @@ def call(request):
         )
         time.sleep(0.2)
     time.sleep(arguments.get("ms", 0) / 1000)
-    return text(arguments["tag"].ljust(arguments.get("bytes", 0)))
+    return text(arguments.get("tag", "").ljust(arguments.get("bytes", 0)))
 
 
 def record(message):

@@ -1,0 +1,182 @@
+"""`erlmcp init --run` without hosts: a trial on loopback addresses, and the checks before any change.
+
+deploy/test_init_run_on_hosts.py does each chore on hosts with systemd.
+"""
+
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+
+import guides
+from host import KERNEL_ABI
+from lab import build_directory, server_path
+
+PROGRAMS = pathlib.Path(build_directory(), "src/cmd").absolute()
+NOTES = {
+    "command": "python3",
+    "args": [server_path("notebook_server.py")],
+    "env": {"TOKEN": "${secret:notes}"},
+    "state": "user",
+    "sandbox": KERNEL_ABI > 0 and {"read": [os.path.dirname(server_path("stdio_loop.py"))]},
+}
+TRIAL = r"""
+trap 'echo "failed: $BASH_COMMAND"' ERR
+ip link set lo up
+admin() { erlmcp-admin --dir "team/127.0.0.$1" "${@:2}"; }
+pids() { for n; do erlmcp --dir "team/127.0.0.$n" pid; done; }
+# run STATUS ARGUMENT...: as in a script, which has no terminal.
+run() {
+  status=0
+  setsid --wait erlmcp init team --run "${@:2}" >output 2>&1 || status=$?
+  cat output
+  [ $status = "$1" ]
+}
+first_day=(--config mcp.json 127.0.0.1)
+
+run 1 "${first_day[@]}"
+expect "Put the value of notes in $PWD/notes.token" <output
+expect "and continue with: erlmcp init $PWD/team --run" <output
+before=$(pids 1)
+echo first-token >notes.token
+run 0 "${first_day[@]}"
+expect 'Called notes_load through https://127.0.0.1:8443/mcp' <output
+expect 'key create --user' <output
+[ "$(admin 1 key list --json)" = '[]' ]
+
+secret=$(admin 1 secret list --json)
+run 0 "${first_day[@]}"
+[ "$(admin 1 secret list --json)" = "$secret" ]
+[ "$(pids 1)" = "$before" ]
+
+# Printed steps can be left to a later run.
+erlmcp init team 127.0.0.2 127.0.0.3
+run 0
+expect 'Restart 127.0.0.1 once it sees a new node' <output
+before=$(pids 1 2 3)
+
+admin 1 key create --user ann --groups dev 2>warnings >/dev/null
+[ -z "$(grep 'access rule' warnings)" ]
+admin 1 key create --user bob --groups devs 2>warnings | expect erlmcp_
+expect 'no access rule applies to this key' <warnings
+
+run 0 --restart
+[ -z "$(pids 1 2 3 | grep -xF "$before")" ]
+
+admin 1 backup "$PWD/monday.backup"
+run 1 --restore monday.backup
+[ "$(grep -c 'init never erases a disk' output)" = 3 ]
+
+kill -9 "$(pids 1)"
+for attempt in 1 2; do
+  run 0 --remove 127.0.0.1 127.0.0.4
+  expect 'Called notes_load' <output
+done
+admin 4 status --json | jq -c '[.members[] | select(.voter) | .name]' |
+  expect '["erlmcp2@127.0.0.2","erlmcp3@127.0.0.3","erlmcp4@127.0.0.4"]'
+[ -e team/127.0.0.1/data/identity ]
+"""
+# Each host's answer to the survey is in a file. It lacks the programs that are listed in another.
+FAKE_SSH = r"""#!/bin/bash
+while [ "$1" = -o ]; do shift 2; done
+echo "$*" >>"$HOSTS/commands"
+[ -e "$HOSTS/$1" ] || { echo "ssh: Could not resolve hostname $1" >&2; exit 255; }
+case $2 in
+*' programs '*) sed 's/^/lacks-program /' "$HOSTS/$1.lacks" ;;
+*) cat "$HOSTS/$1" ;;
+esac
+"""
+
+
+def test_trial(tmp_path):
+    """one command starts, continues, restarts and changes a cluster, and repeating it does no harm"""
+    if not shutil.which("/usr/sbin/haproxy"):
+        pytest.skip("haproxy is not installed")
+    # The nodes are daemons. They end with the process namespace, even if the script fails.
+    unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
+    if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
+        pytest.skip("namespaces are not available")
+    (tmp_path / "mcp.json").write_text(json.dumps({"mcpServers": {"notes": NOTES}}))
+    subprocess.run(
+        [*unshare, "bash", "-ec", guides.EXPECT + TRIAL],
+        cwd=tmp_path,
+        env={**os.environ, "PATH": f"{PROGRAMS}:/usr/bin:/usr/sbin", "no_proxy": "*"},
+        timeout=600,
+        check=True,
+    )
+
+
+class FakeHosts:
+    def __init__(self, directory):
+        self.directory, self.hosts = directory, directory / "hosts"
+        self.hosts.mkdir()
+        (self.hosts / "ssh").write_text(FAKE_SSH)
+        (self.hosts / "ssh").chmod(0o755)
+        version = subprocess.check_output([PROGRAMS / "erlmcp", "version"], text=True).strip()
+        self.packages = ["haproxy", f"version {version}"]
+
+    def add(self, host, *facts, lacks=()):
+        (self.hosts / host).write_text("".join(f"{fact}\n" for fact in facts))
+        (self.hosts / f"{host}.lacks").write_text("".join(f"{name}\n" for name in lacks))
+
+    def init(self, *arguments):
+        return subprocess.run(
+            [PROGRAMS / "erlmcp", "init", "team", *arguments],
+            cwd=self.directory,
+            env={**os.environ, "PATH": f"{self.hosts}:/usr/bin", "HOSTS": str(self.hosts)},
+            capture_output=True,
+            text=True,
+            timeout=120,
+            start_new_session=True,
+            check=False,
+        )
+
+    def obstacles(self, *arguments):
+        done = self.init("--run", *arguments)
+        assert done.returncode == 1, done.stderr
+        assert "nothing was changed" in done.stderr
+        return [line[2:] for line in done.stderr.splitlines() if line.startswith("- ")]
+
+
+def test_all_obstacles_at_once(tmp_path):
+    """each host's obstacles are named together, and nothing is written"""
+    servers = {
+        "wiki": {"command": "npx", "args": ["-y", "wiki@1.0.0"]},
+        "crm": {"command": "python3", "args": ["/srv/my crm/it's.py"]},
+        "off": {"command": "uvx", "disabled": True},
+    }
+    (tmp_path / "mcp.json").write_text(json.dumps({"mcpServers": servers}))
+    fake = FakeHosts(tmp_path)
+    fake.add("bare", "lacks-sudo", lacks=["npx", "uvx"])
+    fake.add("old", "haproxy", "version erlmcp 0.9.3", lacks=["/srv/my crm/it's.py"])
+    fake.add("used", *fake.packages, "data", "node erlmcp@used")
+    fake.add("good", *fake.packages)
+    found = fake.obstacles("--config", "mcp.json", "gone", "bare", "old", "used", "good")
+    expected = [
+        "cannot reach gone with SSH: ssh: Could not resolve hostname gone.",
+        "bare needs sudo",
+        "bare lacks the package erlmcp",
+        "bare lacks the package haproxy",
+        "old has erlmcp 0.9.3, but this is",
+        "used has the data of an earlier node",
+        "bare lacks npx, which the server wiki needs",
+        "old lacks /srv/my crm/it's.py, which the server crm needs",
+    ]
+    assert [line[: len(start)] for line, start in zip(found, expected, strict=True)] == expected
+    assert not (tmp_path / "team").exists()
+    assert "'/srv/my crm/it'\\''s.py'" in (fake.hosts / "commands").read_text()
+
+
+def test_hosts_of_another_directory(tmp_path):
+    """a directory that was written anew does not replace the secrets of running hosts"""
+    (tmp_path / "mcp.json").write_text('{"mcpServers": {}}')
+    fake = FakeHosts(tmp_path)
+    assert fake.init("--config", "mcp.json", "192.0.2.1").returncode == 0
+    sums = [f"actual /etc/erlmcp/{name} {'0' * 32}" for name in ("secrets.key", "ca.pem")]
+    fake.add("192.0.2.1", *fake.packages, "data", "node erlmcp@192.0.2.1", *sums)
+    secrets, authority = fake.obstacles()
+    assert "another secrets.key" in secrets
+    assert "another ca.pem" in authority
