@@ -575,7 +575,8 @@ const struct cli_command revision_commands[] = {
      .args = "[REVISION] [--servers] [--rules] [OPTION...]",
      .summary = "Print the servers and rules, with secrets masked",
      .details = "The default is the revision in force. In `apply`, a mask keeps the secret in "
-                "force, unless the server's URL, command, arguments or OAuth endpoints change.",
+                "force, unless the edit could send it elsewhere, as a new URL, command, argument, "
+                "variable or sandbox grant could.",
      .example = "--rules",
      .max_args = 1,
      .flags = show_flags,
