@@ -42,13 +42,28 @@ const char *const upstream_certificate_variables[] = {CERTIFICATE_VARIABLES, NUL
 const char *const upstream_granting_variables[] = {"PATH", UPSTREAM_BROWSERS_VARIABLE,
                                                    CERTIFICATE_VARIABLES, NULL};
 
-const char *const upstream_inherited_variables[] = {
-    "PATH",        "HOME",        "USER",           "LOGNAME",
-    "SHELL",       "TERM",        "LANG",           "LC_ALL",
-    "TZ",          "TMPDIR",      "HTTP_PROXY",     "http_proxy",
-    "HTTPS_PROXY", "https_proxy", "NO_PROXY",       "no_proxy",
-    "ALL_PROXY",   "all_proxy",   "XDG_CACHE_HOME", CERTIFICATE_VARIABLES,
-    NULL};
+const char *const upstream_inherited_variables[] = {"PATH",
+                                                    "HOME",
+                                                    "USER",
+                                                    "LOGNAME",
+                                                    "SHELL",
+                                                    "TERM",
+                                                    "LANG",
+                                                    "LC_ALL",
+                                                    "TZ",
+                                                    "TMPDIR",
+                                                    "HTTP_PROXY",
+                                                    "http_proxy",
+                                                    "HTTPS_PROXY",
+                                                    "https_proxy",
+                                                    "NO_PROXY",
+                                                    "no_proxy",
+                                                    "ALL_PROXY",
+                                                    "all_proxy",
+                                                    "XDG_CACHE_HOME",
+                                                    "NODE_USE_ENV_PROXY",
+                                                    CERTIFICATE_VARIABLES,
+                                                    NULL};
 
 static bool is_one_of(const char *text, const char *const *list)
 {

@@ -1,4 +1,4 @@
-foreach name : ['client', 'fetch', 'proxy', 'server', 'streams']
+foreach name : ['client', 'fetch', 'proxy', 'proxy_env', 'server', 'streams']
   exe = executable('test_' + name, 'test_' + name + '.c',
     dependencies: [http_io_dep, cmocka_dep], include_directories: [src_inc, test_inc])
   test(name, exe, suite: ['unit', 'http_io'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
