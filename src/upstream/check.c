@@ -23,6 +23,7 @@
 #include "upstream/core/state.h"
 #include "upstream/document.h"
 #include "upstream/login_check.h"
+#include "upstream/package/package.h"
 #include "upstream/package/recipe.h"
 #include "upstream/process/path_warnings.h"
 
@@ -333,7 +334,15 @@ json_t *upstream_check_needs(const char *path, json_t *document,
 
 json_t *upstream_check_served_needs(const struct upstream_set *served)
 {
+	json_t *needs;
+
 	if (served == NULL)
 		return json_array();
-	return upstream_check_needs(served->file->path, served->file->json, &served->options);
+	needs = upstream_check_needs(served->file->path, served->file->json, &served->options);
+	QUEUE_EACH (const struct upstream, up, &served->upstreams, link) {
+		if (package_old_nodejs(up->package) != NULL)
+			upstream_needs_add(needs, up->config->name, package_old_nodejs(up->package),
+			                   PACKAGE_NODEJS_FIX ", and restart the node", false);
+	}
+	return needs;
 }

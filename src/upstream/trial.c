@@ -47,6 +47,7 @@ struct upstream_trial {
 	int64_t install_deadline_ms;
 	struct buf warnings;
 	json_t *unusable_grants; /* see upstream_trial_unusable_grants(); owned */
+	json_t *host_warnings;   /* see upstream_trial_host_warnings(); owned */
 	bool closed;
 	bool tests_all; /* see upstream_trial_start_all() */
 };
@@ -141,6 +142,7 @@ static void trial_free(struct upstream_trial *trial)
 	json_decref(set->logins);
 	json_decref(trial->failures);
 	json_decref(trial->unusable_grants);
+	json_decref(trial->host_warnings);
 	buf_close(&trial->warnings);
 	free(trial);
 }
@@ -276,6 +278,7 @@ static struct upstream_trial *start_trial(struct upstream_set *set, json_t *docu
 	trial->failures = json_array();
 	buf_init(&trial->warnings, SIZE_MAX);
 	trial->unusable_grants = json_object();
+	trial->host_warnings = json_array();
 	trial->tests_all = tests_all;
 	own = &trial->set;
 	*own = (struct upstream_set){.served = set,
@@ -370,7 +373,7 @@ static void fail_start(struct upstream_trial *trial, const struct upstream *up, 
 	const bool lacks_path = json_object_get(trial->unusable_grants, up->config->name) != NULL;
 	json_auto_t *advised = NULL;
 
-	if (may_conflict && !lacks_path)
+	if (may_conflict && !lacks_path && package_old_nodejs(up->package) == NULL)
 		advised = json_sprintf(
 		    "%s. It was tested beside the running server; if that holds a lock or a port, "
 		    "set \"maxProcesses\": 1, or skip the test with --force",
@@ -481,8 +484,14 @@ static void advance(struct upstream_trial *trial, int64_t now_ms)
 	for (struct queue *pos = upstreams->next; pos != upstreams; pos = pos->next) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 
-		if (up->under_test)
-			test_upstream(trial, up, now_ms);
+		if (!up->under_test)
+			continue;
+		test_upstream(trial, up, now_ms);
+		if (!up->under_test && package_old_nodejs(up->package) != NULL)
+			(void)json_array_append_new(
+			    trial->host_warnings,
+			    json_sprintf("upstream \"%s\": %s; " PACKAGE_NODEJS_FIX,
+			                 up->config->name, package_old_nodejs(up->package)));
 		pending = pending || up->under_test;
 	}
 	if (pending)
@@ -516,6 +525,11 @@ const char *upstream_trial_warnings(struct upstream_trial *trial)
 json_t *upstream_trial_unusable_grants(const struct upstream_trial *trial)
 {
 	return trial == NULL ? NULL : trial->unusable_grants;
+}
+
+json_t *upstream_trial_host_warnings(const struct upstream_trial *trial)
+{
+	return trial == NULL ? NULL : trial->host_warnings;
 }
 
 const char *upstream_trial_awaited(const struct upstream_trial *trial, bool *ret_installing)

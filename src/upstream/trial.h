@@ -44,6 +44,10 @@ const char *upstream_trial_warnings(struct upstream_trial *trial);
  * node cannot use to the result of grants_describe_unusable(). Returns NULL if trial is NULL. */
 json_t *upstream_trial_unusable_grants(const struct upstream_trial *trial);
 
+/* Return a borrowed array with a text for each tested upstream for which this host's Node.js is too
+ * old. Returns NULL if trial is NULL. */
+json_t *upstream_trial_host_warnings(const struct upstream_trial *trial);
+
 /* Return the borrowed name of an upstream that the trial is waiting for, or NULL if there is none
  * or trial is NULL. One whose package is being installed comes first, and sets *ret_installing. */
 const char *upstream_trial_awaited(const struct upstream_trial *trial, bool *ret_installing);

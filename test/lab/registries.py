@@ -1,5 +1,6 @@
 """Package sources for npx and uvx that need no network."""
 
+import datetime
 import http.server
 import io
 import json
@@ -19,6 +20,8 @@ class NpmRegistry(http.server.ThreadingHTTPServer):
         self.archives = {}
         self.downloads = []
         self.available = True
+        self.authorizations = []  # if there are any, requests need one of them
+        self.requests = []
         self.gate = threading.Event()
         self.gate.set()
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -44,7 +47,7 @@ class NpmRegistry(http.server.ThreadingHTTPServer):
             },
         }
 
-    def publish(self, manifest, files):
+    def publish(self, manifest, files, age_days=365):
         """Add the latest version of a package. files maps paths to bytes."""
         archive = io.BytesIO()
         with tarfile.open(fileobj=archive, mode="w:gz", compresslevel=1) as tar:
@@ -62,6 +65,15 @@ class NpmRegistry(http.server.ThreadingHTTPServer):
             "dist": {"tarball": self.url + path},
         }
         package["dist-tags"] = {"latest": manifest["version"]}
+        published = datetime.datetime.now(datetime.UTC) - datetime.timedelta(days=age_days)
+        package.setdefault("time", {})[manifest["version"]] = published.isoformat()
+
+    def publish_wheel(self, path):
+        """Add a wheel to the Python index at simple/."""
+        self.archives[f"wheels/{path.name}"] = path.read_bytes()
+        page = f"simple/{path.name.partition('-')[0].replace('_', '-')}/"
+        link = f'<a href="/wheels/{path.name}">{path.name}</a>'
+        self.archives[page] = self.archives.get(page, b"") + link.encode()
 
 
 class RegistryHandler(http.server.BaseHTTPRequestHandler):
@@ -69,32 +81,43 @@ class RegistryHandler(http.server.BaseHTTPRequestHandler):
         registry = self.server
         path = urllib.parse.unquote(self.path[1:])
         status, body = 404, b"{}"
-        if registry.available and path in registry.archives:
+        authorization = self.headers["Authorization"]
+        registry.requests.append((path, authorization))
+        if registry.authorizations and authorization not in registry.authorizations:
+            status = 401
+        elif registry.available and path in registry.archives:
             registry.downloads.append(path)
             registry.gate.wait(120)
             status, body = 200, registry.archives[path]
         elif registry.available and path in registry.packages:
             status, body = 200, json.dumps(registry.packages[path]).encode()
         self.send_response(status)
+        if path.startswith("simple/"):
+            self.send_header("Content-Type", "text/html")
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(body)
+        self.wfile.write(body if self.command == "GET" else b"")
+
+    do_HEAD = do_GET  # noqa: N815 (uv asks whether it can download ranges)
 
     def log_message(self, *_):
         pass  # suppress the access log
 
 
-def write_wheel(directory, name, version, source):
-    """Write a wheel with one module, whose function main() is the executable called `name`."""
+def write_wheel(directory, name, version, source, more_files=()):
+    """Write a wheel with one module, whose function main() is the executable called `name`, and return its path."""
     module = name.replace("-", "_")
     info = f"{module}-{version}.dist-info"
     files = {
         f"{module}.py": source,
+        **dict(more_files),
         f"{info}/METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n",
         f"{info}/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
         f"{info}/entry_points.txt": f"[console_scripts]\n{name} = {module}:main\n",
     }
     files[f"{info}/RECORD"] = "".join(f"{path},,\n" for path in [*files, f"{info}/RECORD"])
-    with zipfile.ZipFile(directory / f"{module}-{version}-py3-none-any.whl", "w") as wheel:
+    archive = directory / f"{module}-{version}-py3-none-any.whl"
+    with zipfile.ZipFile(archive, "w") as wheel:
         for path, text in files.items():
             wheel.writestr(path, text)
+    return archive

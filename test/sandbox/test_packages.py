@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import json
-import os
 import pathlib
 import shutil
 import sys
@@ -10,7 +9,6 @@ import sys
 import pytest
 
 import team
-from certificates import Authority
 from gateway import Gateway, rewrite
 from host import KERNEL_ABI
 from lab import server_path, wait_until
@@ -54,6 +52,8 @@ def cluster(n_nodes):
         ERLMCP_UPSTREAM_SANDBOX="auto",
         ERLMCP_UPSTREAM_SANDBOX_ABI_MAX="2",
         ERLMCP_UPSTREAM_HOME_DIR=str(lab.top / "homes"),
+        HOME=str(lab.top / "user"),
+        npm_config_globalconfig="/dev/null",
     )
     return lab
 
@@ -213,9 +213,9 @@ def test_failed_and_interrupted_installations(registry):
         registry.gate.set()
         assert call.result() == "ok 2.0.0"
         wait_until(
-            lambda: len(installations(lab)) == 1 and not list(lab.top.glob("homes/discarded-*")),
+            lambda: len(installations(lab)) == 2 and not list(lab.top.glob("homes/discarded-*")),
             30,
-            "the rest is deleted",
+            "all but the version for a rollback is deleted",
         )
         assert not interrupted.exists()
 
@@ -348,38 +348,6 @@ def test_files_that_an_install_script_leaves_in_its_home(registry):
         rewrite(lab, a={"command": "python3", "args": [server_path("hostile_server.py")]})
         wait_until(lambda: lab.log.grep("MCP server a: 1 tool", mark), 60, "the entry has changed")
         assert shell("bob", "ls -A ~") == "ok "
-
-
-@pytest.mark.parametrize("source", ["environment", "npmrc"])
-def test_the_nodes_registry(registry, source, monkeypatch):
-    """an entry without a registry installs from the node's, and gets none of the node's credentials"""
-    for name in [name for name in os.environ if name.lower().startswith("npm_config_")]:
-        monkeypatch.delenv(name)
-    with cluster(1) as lab:
-        url = registry.url.replace("//", "//me:hush@")
-        (lab.top / "user").mkdir()
-        (lab.top / "user/.npmrc").write_text(
-            f"{registry.url[5:]}:_authToken=hush\ncafile=~/ca.pem\n"
-            + f"@lab:registry={url}\n" * (source == "npmrc")
-        )
-        Authority(str(lab.top / "user")).issue("registry", "127.0.0.1")  # creates ca.pem
-        # If the registry were not inherited, this proxy would keep npm from the network.
-        lab.settings.update(
-            HOME=str(lab.top / "user"),
-            npm_config__auth="hush",
-            https_proxy="http://127.0.0.1:1",
-            HTTPS_PROXY="http://127.0.0.1:1",
-            no_proxy="127.0.0.1",
-            NO_PROXY="127.0.0.1",
-            **({"npm_config_registry": url} if source == "environment" else {}),
-        )
-        rewrite(lab, a={"command": "npx", "args": ["-y", "@lab/server"], "state": "user"})
-        alice = team.User(serve(lab), "alice")
-        seen = read_beside(alice, "seen") + alice.call("a_run", code="result = os.environ")
-        assert len(registry.downloads) == 1 and registry.url in seen and "hush" not in seen
-        assert "CERTIFICATE" in alice.call(
-            "a_run", code="result = open(os.environ['npm_config_cafile']).read()"
-        )
 
 
 @pytest.mark.needs("third-party program")

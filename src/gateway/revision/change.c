@@ -335,14 +335,15 @@ static void send_state(struct gateway *gw, uint64_t to, json_int_t id, const str
 	json_t *obstacles = list_obstacles(check);
 	const enum check_state state = check == NULL ? CHECK_MISSING : check->state;
 	json_t *grants = check == NULL ? NULL : upstream_trial_unusable_grants(check->trial);
+	json_t *warnings = check == NULL ? NULL : upstream_trial_host_warnings(check->trial);
 	char progress[REVISION_PROGRESS_MAX];
 
 	describe_progress(gw, check, progress);
 	send_message(gw, to,
-	             json_pack("{s:s, s:I, s:s, s:i, s:s, s:o, s:o, s:O*}", "type", "state", "id",
-	                       id, "node", node_name(gw), "state", (int)state, "cause", "",
+	             json_pack("{s:s, s:I, s:s, s:i, s:s, s:o, s:o, s:O*, s:O*}", "type", "state",
+	                       "id", id, "node", node_name(gw), "state", (int)state, "cause", "",
 	                       "obstacles", obstacles, "progress", json_text(progress),
-	                       "missing_paths", grants));
+	                       "missing_paths", grants, "warnings", warnings));
 }
 
 static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json_t *message)
@@ -555,12 +556,23 @@ static bool restore_secrets(struct change *change, enum revision_part part, json
 	return fail(change, CHANGE_REJECTED, "%s", reason);
 }
 
+/* Return the only part that a rollback restores, or REVISION_PARTS if it restores all. */
+static enum revision_part only_restored_part(const struct revision_change *request)
+{
+	if (request->keeps[REVISION_RULES])
+		return REVISION_SERVERS;
+	return request->keeps[REVISION_SERVERS] ? REVISION_RULES : REVISION_PARTS;
+}
+
 static bool load_rollback_target(struct change *change)
 {
 	const struct revision current = revision_current(change->gw);
 	struct revision_change *request = &change->request;
+	const enum revision_part only = only_restored_part(request);
+	const uint64_t undone = only == REVISION_PARTS ? current.number : current.changed[only];
 	json_auto_t *history = revision_history(change->gw);
-	const json_int_t restored = json_get_int(json_array_get(history, 0), "rollback_to");
+	const json_int_t restored =
+	    json_get_int(json_array_get(history, current.number - undone), "rollback_to");
 	enum status st;
 
 	if (request->target == 0 && restored != 0)
@@ -569,14 +581,16 @@ static bool load_rollback_target(struct change *change)
 		    "revision %" PRIu64
 		    " is already a rollback to %lld, and another one would undo it: choose a "
 		    "number from `erlmcp-admin history`, and run `erlmcp-admin rollback NUMBER`",
-		    current.number, restored);
-	if (request->target == 0 && current.number < 2)
-		return fail(change, CHANGE_REJECTED, "there is no earlier revision");
+		    undone, restored);
+	if (request->target == 0 && undone < 2)
+		return fail(change, CHANGE_REJECTED, "there is no earlier revision%s%s",
+		            only == REVISION_PARTS ? "" : " of the ",
+		            only == REVISION_PARTS ? "" : part_names[only]);
 	if (request->target == 0)
-		request->target = current.number - 1;
+		request->target = undone - 1;
 	st = request->target > current.number ? ST_NOT_FOUND : ST_OK;
 	for (enum revision_part part = 0; st == ST_OK && part < REVISION_PARTS; part++) {
-		if (current.changed[part] > request->target)
+		if (!request->keeps[part] && current.changed[part] > request->target)
 			st =
 			    revision_read(change->gw, request->target, part, &request->parts[part]);
 	}
@@ -724,11 +738,17 @@ static void describe_change(struct change *change, const struct review *review)
 	json_t *servers = change->proposed[REVISION_SERVERS];
 	json_t *replaced = change->replaced[REVISION_SERVERS];
 
-	obstacles_describe_grants(&change->obstacles, &change->report);
+	obstacles_describe_warnings(&change->obstacles, &change->report);
 	change->description_line = count_lines(&change->report);
-	if (is_rollback(change))
-		buf_printf(&change->report, "rollback from revision %" PRIu64 " to %" PRIu64 "\n",
+	if (is_rollback(change)) {
+		const enum revision_part only = only_restored_part(&change->request);
+
+		buf_printf(&change->report, "rollback from revision %" PRIu64 " to %" PRIu64,
 		           change->base, change->request.target);
+		if (only != REVISION_PARTS)
+			buf_printf(&change->report, ", of the %s only", part_names[only]);
+		buf_u8(&change->report, '\n');
+	}
 	if (servers != NULL)
 		revision_difference(REVISION_SERVERS, replaced != NULL ? replaced : json_null(),
 		                    servers, &change->report);
@@ -1051,7 +1071,7 @@ static void reject_for_obstacles(struct change *change, bool has_finished)
 	AUTO_BUF first = buf_with_limit(SIZE_MAX);
 
 	obstacles_describe_errors(&change->obstacles, &first, &change->missed);
-	obstacles_describe_grants(&change->obstacles, &change->missed);
+	obstacles_describe_warnings(&change->obstacles, &change->missed);
 	if (!has_finished && change->progress[0] != '\0') {
 		buf_printf(&change->missed, "warning: there may be more, because ");
 		printable_text(&change->missed, change->progress);
@@ -1078,6 +1098,8 @@ static void advance_local_check(struct change *change)
 	texts = list_obstacles(local);
 	record_obstacles(change, node_name(change->gw), texts,
 	                 upstream_trial_unusable_grants(local->trial));
+	obstacles_record_warnings(&change->obstacles, node_name(change->gw),
+	                          upstream_trial_host_warnings(local->trial));
 }
 
 static void advance_checks(struct change *change)
@@ -1174,6 +1196,7 @@ static void on_state(struct change *change, uint64_t from, json_t *message)
 		texts = json_pack("[s]", "its check failed");
 	}
 	record_obstacles(change, node, texts, json_object_get(message, "missing_paths"));
+	obstacles_record_warnings(&change->obstacles, node, json_object_get(message, "warnings"));
 	if (state == CHECK_PASSED)
 		(void)json_object_set_new(change->checked, node, json_true());
 	if (change->phase == PHASE_REVIEW && change->rejection_us != 0) /* it had been left out */

@@ -44,8 +44,11 @@ struct revision_change {
 	    bases[REVISION_PARTS]; /* taken from the parts; checked even with force */
 	bool check_all;  /* check and commit the given parts as if all of their contents were new */
 	uint64_t target; /* of a rollback; 0 for the previous revision */
-	bool force;      /* check only the syntax, and only on this node */
-	bool dry_run;    /* check and describe the change, without committing it */
+	/* Of a rollback: the parts that stay as they are. The default target is then the revision
+	 * before the latest change of the other part. */
+	bool keeps[REVISION_PARTS];
+	bool force;   /* check only the syntax, and only on this node */
+	bool dry_run; /* check and describe the change, without committing it */
 	/* If is_conditional, the current revision must be if_revision, where 0 means none. Unless
 	 * it is 0, if_fingerprint must also be what a dry run on this node has returned. */
 	bool is_conditional;

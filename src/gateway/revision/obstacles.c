@@ -32,6 +32,12 @@ void obstacles_record(struct obstacles *all, const char *node, const json_t *err
 	}
 }
 
+void obstacles_record_warnings(struct obstacles *all, const char *node, const json_t *warnings)
+{
+	for (size_t i = 0; i < json_array_size(warnings); i++)
+		record(&all->warnings, json_array_get(warnings, i), node);
+}
+
 /* Append the keys of nodes from the position `from` on, in parentheses, if there are any. */
 static void list_nodes(json_t *nodes, void *from, const char *opening, struct buf *ret)
 {
@@ -61,7 +67,7 @@ void obstacles_describe_errors(const struct obstacles *all, struct buf *first, s
 	}
 }
 
-void obstacles_describe_grants(const struct obstacles *all, struct buf *ret)
+void obstacles_describe_warnings(const struct obstacles *all, struct buf *ret)
 {
 	const char *text;
 	json_t *nodes;
@@ -71,10 +77,17 @@ void obstacles_describe_grants(const struct obstacles *all, struct buf *ret)
 		list_nodes(nodes, json_object_iter(nodes), " (on ", ret);
 		buf_printf(ret, "; " NEEDS_GRANT_FIX "\n");
 	}
+	json_object_foreach (all->warnings, text, nodes) {
+		buf_printf(ret, "warning: ");
+		printable_text(ret, text);
+		list_nodes(nodes, json_object_iter(nodes), " (on ", ret);
+		buf_u8(ret, '\n');
+	}
 }
 
 void obstacles_close(struct obstacles *all)
 {
 	json_decref(all->errors);
 	json_decref(all->unusable_grants);
+	json_decref(all->warnings);
 }

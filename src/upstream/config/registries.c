@@ -6,51 +6,71 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/alloc.h"
-#include "lib/base/array.h"
-#include "lib/base/url.h"
+#include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "lib/os/path_io.h"
 #include "lib/os/text_file.h"
 #include "upstream/config/config.h"
-#include "upstream/config/variables.h"
 #include "upstream/core/options.h"
 
-#define SPACE            " \t\r\n"
 #define PACKAGE_MANAGERS "?(*/)@(npx|npm|pnpx|pnpm|yarn|bunx|uvx|uv|pipx)"
-#define NPM_REGISTRIES   "npm_config_?(@*:)registry"
-#define PYTHON_INDEXES   "@(uv|pip)_@(?(default_)index|?(extra_)index_url)"
 
-/* The patterns match variable names and, for `overrides`, also options. */
-static const struct language {
-	const char *registries;
-	const char *overrides; /* other ways for an entry to choose a registry */
-	const char *project_files[2];
-} languages[] = {
-    {NPM_REGISTRIES, "@(--registry|?(npm_config_|--)userconfig)", {".npmrc", ".yarnrc.yml"}},
-    {PYTHON_INDEXES, "@(--?(default-)index?(-url)|uv_config_file)", {"uv.toml", "pyproject.toml"}},
-};
+enum { FILE_BYTES_MAX = 100 * 1024 }; /* a copy reaches the launcher as one variable */
 
-/* Whether the NAME of NAME or NAME=VALUE matches. npm reads its variables in any case. */
-static bool has_name(const char *text, const char *pattern)
+static bool is_package_manager(const struct upstream_config *config)
 {
-	char name[NAME_MAX];
-
-	(void)snprintf(name, sizeof name, "%.*s", (int)strcspn(text, "="), text);
-	return fnmatch(pattern, name, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+	return config->argv[0] != NULL &&
+	       fnmatch(PACKAGE_MANAGERS, config->argv[0], FNM_EXTMATCH) == 0;
 }
 
-static const char *find_value(char *const *list, const char *pattern)
+/* Return the first value among the n items, or all of a NULL-terminated list, whose name matches.
+ */
+static const char *find_value(char *const *list, size_t n, const char *pattern)
 {
-	for (; *list != NULL; list++) {
-		if (has_name(*list, pattern))
-			return *list + strcspn(*list, "=") + (strchr(*list, '=') != NULL);
+	for (size_t i = 0; i < n && list[i] != NULL; i++) {
+		if (registry_name_matches(list[i], pattern))
+			return list[i] + strcspn(list[i], "=") + (strchr(list[i], '=') != NULL);
 	}
 	return NULL;
 }
 
-/* The node's setting could take precedence, and send a private package's name elsewhere. */
+static const char *own_value(const struct upstream_config *config, const char *pattern)
+{
+	return find_value(config->env, config->n_own_variables, pattern);
+}
+
+/* Returns NULL for an empty variable too. npm reads its variables in any case. */
+static const char *node_value(const char *pattern)
+{
+	const char *value = find_value(environ, SIZE_MAX, pattern);
+
+	return value == NULL || value[0] == '\0' ? NULL : value;
+}
+
+/* --- Variables ------------------------------------------------------------------------------- */
+
+/* The patterns match variable names and, for `overrides`, also options. */
+static const struct language {
+	const char *variables;
+	const char *registries;
+	const char *overrides; /* other ways for an entry to choose a registry */
+	const char *project_files[2];
+} languages[] = {
+    [REGISTRIES_OF_NPM] = {"npm_config_*",
+                           "npm_config_?(@*:)registry",
+                           "@(--registry|?(npm_config_|--)userconfig)",
+                           {".npmrc", ".yarnrc.yml"}},
+    [REGISTRIES_OF_UV] = {"@(uv|pip)_*",
+                          "@(uv|pip)_@(?(default_)index|?(extra_)index_url)",
+                          "@(--?(default-)index?(-url)|uv_config_file)",
+                          {"uv.toml", "pyproject.toml"}},
+};
+
+/* The node's variable could take precedence, and send a private package's name elsewhere. */
 static bool chooses_registry(const struct upstream_config *config, const struct language *language)
 {
 	char path[PATH_MAX];
@@ -58,7 +78,7 @@ static bool chooses_registry(const struct upstream_config *config, const struct 
 	json_t *value;
 
 	json_object_foreach (json_object_get(config->entry, "env"), name, value) {
-		if (has_name(name, language->registries) || strcmp(name, "HOME") == 0)
+		if (registry_name_matches(name, language->registries) || strcmp(name, "HOME") == 0)
 			return true;
 	}
 	for (size_t i = 0; config->cwd != NULL && i < 2; i++) {
@@ -66,138 +86,255 @@ static bool chooses_registry(const struct upstream_config *config, const struct 
 		if (path_io_access(path, F_OK) == 0)
 			return true;
 	}
-	return find_value(config->env, language->registries) != NULL ||
-	       find_value(config->env, language->overrides) != NULL ||
-	       find_value(config->argv, language->overrides) != NULL;
+	return own_value(config, language->registries) != NULL ||
+	       own_value(config, language->overrides) != NULL ||
+	       find_value(config->argv, SIZE_MAX, language->overrides) != NULL;
 }
 
-static bool has_invalid_port(const struct url_parts *parts)
+static bool is_overridden(const struct upstream_config *config, const char *variable)
 {
-	const char *end = parts->path.at;
-	const char *colon = memrchr(parts->host_and_port.at, ':', parts->host_and_port.len);
+	const size_t len = strcspn(variable, "=");
 
-	if (colon == NULL || end[-1] == ']')
-		return false;
-	return colon + 1 == end || colon + 1 + strspn(colon + 1, "0123456789") != end;
+	for (size_t i = 0; i < config->n_own_variables; i++) {
+		if (strncasecmp(config->env[i], variable, len + 1) == 0)
+			return true;
+	}
+	return json_object_getn(config->user_templates, variable, len) != NULL;
 }
 
-/* Append the space-separated [NAME=]URL words of text without the parts that hold credentials. A
- * password may contain an unescaped "/", "?" or "#", so an authority that has a colon but no port
- * extends to the last "@". */
-static void append_public_urls(struct buf *b, const char *text)
+static void add_variables(const struct upstream_config *config, const struct language *language,
+                          struct registry_settings *settings)
 {
-	while (*(text += strspn(text, SPACE)) != '\0') {
-		const char *end = text + strcspn(text, SPACE);
-		const struct url_parts parts = url_split(text, (size_t)(end - text));
-		const char *host = parts.host.at;
-		const char *authority = parts.userinfo.at != NULL ? parts.userinfo.at : host;
-		const char *at =
-		    has_invalid_port(&parts) ? memrchr(host, '@', (size_t)(end - host)) : NULL;
+	const bool has_registry = chooses_registry(config, language);
 
-		buf_bytes(b, text, (size_t)(authority - text));
-		host = at == NULL ? host : at + 1;
-		buf_bytes(b, host, strcspn(host, "?#" SPACE));
-		if (end[strspn(end, SPACE)] != '\0')
-			buf_u8(b, ' ');
-		text = end;
+	for (char **variable = environ; *variable != NULL; variable++) {
+		if (!registry_name_matches(*variable, language->variables) ||
+		    is_overridden(config, *variable))
+			continue;
+		if (!has_registry || !registry_name_matches(*variable, language->registries))
+			registry_settings_add_variable(settings, config, *variable);
 	}
-}
-
-/* Add the variable NAME=VALUE unless NAME is set, or the environment is full. */
-static enum status add_variable(struct upstream_config *config, const char *text, bool is_url)
-{
-	const size_t name_len = strcspn(text, "=") + 1;
-	AUTO_BUF variable = buf_with_limit(SIZE_MAX);
-	size_t n = 0;
-
-	for (; config->env[n] != NULL; n++) {
-		if (strncasecmp(config->env[n], text, name_len) == 0)
-			return ST_OK;
-	}
-	if (text[name_len - 1] != '=' || text[name_len] == '\0' ||
-	    n + json_object_size(config->user_templates) >= UPSTREAM_ARGS_MAX)
-		return ST_OK;
-	buf_bytes(&variable, text, is_url ? name_len : strlen(text));
-	if (is_url)
-		append_public_urls(&variable, text + name_len);
-	config->env[n] = buf_text(&variable) == NULL ? NULL : xstrdup(buf_text(&variable));
-	return config->env[n] == NULL ? ST_NOMEM : ST_OK;
-}
-
-/* Convert a line KEY = VALUE of an npmrc(5) to the equivalent variable. */
-static void npmrc_line_to_variable(const char *line, char *ret, size_t cap)
-{
-	const char *key = line + strspn(line, " \t");
-	const char *value = key + strcspn(key, "=");
-	const char *home = "";
-	bool is_quoted;
-
-	value += strspn(value, "= \t");
-	is_quoted = value[0] == '"' || value[0] == '\'';
-	value += is_quoted;
-	if (strncmp(value, "~/", 2) == 0 && getenv("HOME") != NULL) { /* the sandbox has another */
-		home = getenv("HOME");
-		value++;
-	}
-	(void)snprintf(ret, cap, "npm_config_%.*s=%s%.*s", (int)strcspn(key, "= \t"), key, home,
-	               (int)strcspn(value, is_quoted ? "\"'" : " \t\r"), value);
-}
-
-/* The last assignment of a key counts, so the lines are read backward. */
-static enum status inherit_npmrc(struct upstream_config *config, bool with_registries, char *reason)
-{
-	const char *named = find_value(environ, "npm_config_userconfig");
-	char text[PATH_MAX];
-	enum status st;
-	const char *cause;
-	AUTO_BUF file = buf_with_limit(VARIABLE_BYTES_MAX);
-
-	/* Without a sandbox, the package manager reads ~/.npmrc itself, with its credentials. */
-	if (named == NULL && (config->sandbox == NULL || getenv("HOME") == NULL))
-		return ST_OK;
-	(void)snprintf(text, sizeof text, "%s%s", named != NULL ? named : getenv("HOME"),
-	               named != NULL ? "" : "/.npmrc");
-	st = text_file_read(text, &file, &cause);
-	if (st == ST_INVALID) { /* going on would install from the public registry instead */
-		(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read %.512s: %s", text, cause);
-		return ST_NOT_FOUND;
-	}
-	if (st != ST_OK)
-		return ST_OK;
-	for (bool is_first = false; st == ST_OK && !is_first;) {
-		char *newline = strrchr((char *)file.base, '\n');
-
-		is_first = newline == NULL;
-		npmrc_line_to_variable(is_first ? (char *)file.base : newline + 1, text,
-		                       sizeof text);
-		if (has_name(text, "npm_config_cafile"))
-			st = add_variable(config, text, false);
-		else if (with_registries && has_name(text, NPM_REGISTRIES))
-			st = add_variable(config, text, true);
-		if (!is_first)
-			*newline = '\0';
-	}
-	return st;
 }
 
 enum status registries_inherit(struct upstream_config *config, char *reason)
 {
-	enum status st = ST_OK;
+	struct registry_settings settings = {0};
+	size_t n = 0;
+	bool fits;
 
-	while (config->env[config->n_own_variables] != NULL)
-		config->n_own_variables++;
-	if (config->argv[0] == NULL ||
-	    fnmatch(PACKAGE_MANAGERS, config->argv[0], FNM_EXTMATCH) != 0)
+	while (config->env[n] != NULL)
+		n++;
+	config->n_own_variables = n;
+	if (!is_package_manager(config))
 		return ST_OK;
-	for (size_t i = 0; st == ST_OK && i < ARRAY_LEN(languages); i++) {
-		const bool inherits = !chooses_registry(config, &languages[i]);
+	add_variables(config, &languages[REGISTRIES_OF_NPM], &settings);
+	add_variables(config, &languages[REGISTRIES_OF_UV], &settings);
+	fits = n + json_array_size(settings.variables) + json_object_size(config->user_templates) <=
+	       UPSTREAM_ARGS_MAX;
+	for (size_t i = 0; fits && i < json_array_size(settings.variables); i++)
+		config->env[n++] =
+		    xstrdup(json_string_value(json_array_get(settings.variables, i)));
+	registry_settings_close(&settings);
+	if (!fits)
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "more than 256 environment variables, including inherited ones");
+	return fits ? ST_OK : ST_LIMIT;
+}
 
-		for (char **variable = environ; st == ST_OK && *variable != NULL; variable++) {
-			if (inherits && has_name(*variable, languages[i].registries))
-				st = add_variable(config, *variable, true);
-		}
-		if (st == ST_OK && strcmp(languages[i].registries, NPM_REGISTRIES) == 0)
-			st = inherit_npmrc(config, inherits, reason);
+/* --- Files ----------------------------------------------------------------------------------- */
+
+enum file_syntax { SYNTAX_NPMRC, SYNTAX_TOML, SYNTAX_CREDENTIALS };
+
+struct reader {
+	const struct upstream_config *config;
+	struct registry_settings *settings;
+	char *error; /* empty until a file has failed */
+	size_t error_cap;
+};
+
+/* Only the sandboxes of package managers hide such a file. */
+static void warn_if_public(const struct reader *reader, const char *path)
+{
+	struct stat st;
+
+	if (path_io_stat(path, &st) == 0 && (st.st_mode & S_IROTH) != 0)
+		upstream_log(reader->config, UPSTREAM_LOG_WARNING,
+		             "%s has credentials that other servers may read; give it to the "
+		             "node's group, with mode 640",
+		             path);
+}
+
+/* Copy the file directory + name, where directory may be NULL, to a path in the home. Returns
+ * whether it exists. One that the node's user cannot read does not, as for the package manager. */
+static bool copy_file(struct reader *reader, const char *directory, const char *name,
+                      enum file_syntax syntax, const char *to)
+{
+	struct registry_settings *settings = reader->settings;
+	const unsigned n_before = settings->n_credentials;
+	AUTO_BUF text = buf_with_limit(FILE_BYTES_MAX);
+	AUTO_BUF copy = buf_with_limit(SIZE_MAX);
+	const char *cause = NULL;
+	char path[PATH_MAX];
+	enum status st;
+
+	(void)snprintf(path, sizeof path, "%s%s", directory == NULL ? "" : directory, name);
+	st = directory == NULL ? ST_NOT_FOUND : text_file_read(path, &text, &cause);
+	if (st != ST_OK && st != ST_NOT_FOUND && st != ST_IO)
+		(void)snprintf(reader->error, reader->error_cap, "cannot read %s: %s", path, cause);
+	if (st == ST_OK && syntax == SYNTAX_NPMRC) {
+		registry_settings_filter_npmrc(settings, reader->config, buf_text(&text), &copy);
+	} else if (st == ST_OK && syntax == SYNTAX_TOML) {
+		registry_settings_filter_toml(settings, buf_text(&text), &copy);
+	} else if (st == ST_OK && text.len > 0) {
+		settings->n_credentials++;
+		buf_bytes(&copy, text.base, text.len);
 	}
-	return st;
+	if (settings->n_credentials > n_before)
+		registry_settings_append(&settings->hidden, "%s", path);
+	if (settings->n_credentials > n_before && settings->keeps_credentials &&
+	    text_starts_with(to, REGISTRIES_COPIES))
+		warn_if_public(reader, path);
+	registry_settings_append(&settings->files, "%s=%s", to, buf_text(&copy));
+	return st == ST_OK;
+}
+
+/* Copy the file that one of the node's variables leads to with a suffix, or else its default. */
+static bool copy_user_file(struct reader *reader, const char *variable, const char *suffix,
+                           enum file_syntax syntax, const char *in_home)
+{
+	const char *named = node_value(variable);
+
+	if (named != NULL && strncmp(named, "~/", 2) == 0 && suffix[0] == '\0')
+		return copy_file(reader, getenv("HOME"), named + 1, syntax, in_home + 1);
+	if (named != NULL)
+		return copy_file(reader, named, suffix, syntax, in_home + 1);
+	return copy_file(reader, getenv("HOME"), in_home, syntax, in_home + 1);
+}
+
+/* Return the directory above the one with the real file of a program, or NULL. The caller frees it.
+ */
+static char *find_prefix(const char *program, const char *search_path)
+{
+	char *real = program[0] == '/' ? path_io_realpath(program) : NULL;
+	char path[PATH_MAX];
+
+	for (const char *at = search_path; real == NULL && at != NULL; at = strchr(at, ':')) {
+		at += *at == ':';
+		(void)snprintf(path, sizeof path, "%.*s/%s", (int)strcspn(at, ":"), at, program);
+		if (*at == '/')
+			real = path_io_realpath(path);
+	}
+	for (int i = 0; i < 2 && real != NULL && strrchr(real, '/') != NULL; i++)
+		*strrchr(real, '/') = '\0';
+	return real;
+}
+
+/* Add the locations in npm's built-in file, with which distributions move the global one. */
+static void add_builtin_locations(const struct reader *reader, json_t *locations)
+{
+	const char *command = reader->config->argv[0];
+	const bool is_npm = fnmatch("/*/np[mx]", command, 0) == 0;
+	char *npm = find_prefix(is_npm ? command : "npm", getenv("PATH"));
+	struct registry_settings builtin = {0};
+	struct reader other = *reader;
+
+	other.settings = &builtin;
+	if (copy_file(&other, npm, "/npmrc", SYNTAX_NPMRC, ""))
+		(void)json_object_update_missing(locations, builtin.locations);
+	registry_settings_close(&builtin);
+	free(npm);
+}
+
+/* The global file is where npm-config(7) says. If this misses it, as behind a version manager's
+ * shim, npm still finds it, but can read it only if it is public. */
+static void copy_global_npmrc(struct reader *reader)
+{
+	static const char copy[] = REGISTRIES_COPIES "/npmrc";
+	json_auto_t *locations = json_object();
+	const char *file = node_value("npm_config_globalconfig");
+	const char *prefix = node_value("npm_config_prefix");
+	char *of_node = find_prefix("node", own_value(reader->config, "PATH"));
+	bool exists;
+
+	(void)json_object_update(locations, reader->settings->locations);
+	add_builtin_locations(reader, locations);
+	if (file == NULL)
+		file = json_opt_str(locations, "globalconfig");
+	if (prefix == NULL)
+		prefix = json_opt_str(locations, "prefix");
+	if (prefix == NULL)
+		prefix = getenv("PREFIX");
+	if (file != NULL)
+		exists = copy_file(reader, file, "", SYNTAX_NPMRC, copy);
+	else
+		exists = copy_file(reader, prefix != NULL ? prefix : of_node, "/etc/npmrc",
+		                   SYNTAX_NPMRC, copy);
+	if (exists || file != NULL || prefix != NULL)
+		registry_settings_append(&reader->settings->home_variables,
+		                         "npm_config_globalconfig=%s", copy);
+	free(of_node);
+}
+
+static void copy_npm_files(struct reader *reader)
+{
+	(void)copy_user_file(reader, "npm_config_userconfig", "", SYNTAX_NPMRC, "/.npmrc");
+	if (own_value(reader->config, "npm_config_@(globalconfig|prefix)") == NULL)
+		copy_global_npmrc(reader);
+}
+
+/* uv reads the first system file that exists. */
+static void copy_system_toml(struct reader *reader)
+{
+	static const char copy[] = REGISTRIES_COPIES "/uv/uv.toml";
+	const char *listed = node_value("XDG_CONFIG_DIRS");
+	char *directories = xasprintf("%s:/etc", listed != NULL ? listed : "/etc/xdg");
+	bool exists = false;
+
+	for (char *rest = directories; !exists && rest != NULL;)
+		exists = copy_file(reader, strsep(&rest, ":"), "/uv/uv.toml", SYNTAX_TOML, copy);
+	if (exists)
+		registry_settings_append(&reader->settings->home_variables,
+		                         "XDG_CONFIG_DIRS=" REGISTRIES_COPIES);
+	free(directories);
+}
+
+static void copy_uv_files(struct reader *reader)
+{
+	static const char only[] = REGISTRIES_COPIES "/uv.toml";
+
+	if (node_value("UV_CONFIG_FILE") != NULL) { /* it replaces the others, and must exist */
+		(void)copy_file(reader, node_value("UV_CONFIG_FILE"), "", SYNTAX_TOML, only);
+		registry_settings_append(&reader->settings->home_variables, "UV_CONFIG_FILE=%s",
+		                         only);
+	} else {
+		(void)copy_user_file(reader, "XDG_CONFIG_HOME", "/uv/uv.toml", SYNTAX_TOML,
+		                     "/.config/uv/uv.toml");
+		copy_system_toml(reader);
+	}
+	if (!reader->settings->keeps_credentials)
+		return;
+	(void)copy_user_file(reader, "NETRC", "", SYNTAX_CREDENTIALS, "/.netrc");
+	(void)copy_user_file(reader, "XDG_DATA_HOME", "/uv/credentials/credentials.toml",
+	                     SYNTAX_CREDENTIALS, "/.local/share/uv/credentials/credentials.toml");
+}
+
+bool registries_read(const struct upstream_config *config, enum registry_scope scope,
+                     struct registry_settings *ret, char *error, size_t cap)
+{
+	struct reader reader = {config, ret, error, cap};
+
+	*ret = (struct registry_settings){.keeps_credentials = scope != REGISTRIES_PUBLIC};
+	error[0] = '\0';
+	if (!is_package_manager(config))
+		return true;
+	/* For the paths and URLs in them. Those without credentials are in config->env already. */
+	if (scope != REGISTRIES_OF_UV)
+		add_variables(config, &languages[REGISTRIES_OF_NPM], ret);
+	if (scope != REGISTRIES_OF_NPM)
+		add_variables(config, &languages[REGISTRIES_OF_UV], ret);
+	if (scope != REGISTRIES_OF_UV)
+		copy_npm_files(&reader);
+	if (scope != REGISTRIES_OF_NPM)
+		copy_uv_files(&reader);
+	return error[0] == '\0';
 }

@@ -9,6 +9,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/findings.h"
+#include "upstream/config/nodejs_proxy.h"
 #include "upstream/config/secret_text.h"
 #include "upstream/config/user_values.h"
 #include "upstream/config/variables.h"
@@ -130,6 +131,7 @@ static void read_env(struct upstream_config *config, struct error_list *errors)
 	    variables_expand_file_path(config, "envFile", &path, errors))
 		add_env_file(config, path, all, errors);
 	read_env_object(config, all, errors);
+	nodejs_proxy_enable(all);
 	store_env(config, all, errors);
 	free(path);
 }

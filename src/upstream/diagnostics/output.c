@@ -239,6 +239,17 @@ static void log_failure(const struct upstream *up, bool was_ready, const char *e
 	                     report);
 }
 
+/* Whether Node.js or Python has not found a module. */
+static bool lacks_module(const char *const *lines, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		if (fnmatch("*@(Cannot find @(module|package) |ModuleNotFoundError)*", lines[i],
+		            FNM_EXTMATCH) == 0)
+			return true;
+	}
+	return false;
+}
+
 void process_output_fail(struct process_output *output, struct upstream *up,
                          struct instance_owner owner, bool was_ready, char *reason)
 {
@@ -251,7 +262,13 @@ void process_output_fail(struct process_output *output, struct upstream *up,
 	const size_t cause = crash_summarize(lines, n, summary, sizeof summary);
 
 	secrets_redact(secrets_of(up, owner), reason, UPSTREAM_REASON_MAX);
-	(void)snprintf(report, sizeof report, "%s", reason);
+	if (!was_ready && owner.package.executable != NULL && lacks_module(lines, n))
+		(void)snprintf(report, sizeof report,
+		               "%.512s (to install its package again, run `erlmcp-admin upstreams "
+		               "update %.128s`)",
+		               reason, up->config->name);
+	else
+		(void)snprintf(report, sizeof report, "%s", reason);
 	append_printable(report, sizeof report, ": ", summary);
 	if (!was_ready && owner.key == NULL && json_object_size(up->config->user_templates) > 0)
 		append_printable(report, sizeof report, " ",

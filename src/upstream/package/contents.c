@@ -24,10 +24,20 @@ static json_t *describe(const char *executable, const char *version, size_t vers
 	                 len > 0 ? version : "unknown", len > 0 ? len : strlen("unknown"));
 }
 
+static bool find_first(const char *pattern, char ret[PATH_MAX])
+{
+	glob_t found = {0};
+	const bool exists = glob(pattern, 0, NULL, &found) == 0;
+
+	(void)snprintf(ret, PATH_MAX, "%s", exists ? found.gl_pathv[0] : "");
+	globfree(&found);
+	return exists;
+}
+
 /* --- npm ------------------------------------------------------------------------------------- */
 
 /* A symbolic link must not make this process read a file outside the installation. */
-static json_t *load_manifest(const char *name)
+json_t *package_contents_load(const char *relative)
 {
 	char path[2 * PATH_MAX];
 	char real[PATH_MAX];
@@ -37,7 +47,7 @@ static json_t *load_manifest(const char *name)
 
 	if (getcwd(real, sizeof real) == NULL)
 		return NULL;
-	(void)snprintf(path, sizeof path, "%s/node_modules/%s/package.json", real, name);
+	(void)snprintf(path, sizeof path, "%s/%s", real, relative);
 	if (realpath(path, real) == NULL || strcmp(path, real) != 0)
 		return NULL;
 	fd = open(path, O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
@@ -64,29 +74,29 @@ static const char *default_program(const char *name, json_t *bin)
 	return basename(first == NULL ? name : json_object_iter_key(json_object_iter(bin)));
 }
 
+/* npx names the directory after a hash. */
 static json_t *describe_npm(const char *name, const char *program)
 {
-	json_auto_t *manifest = load_manifest(name);
-	const json_t *version = json_object_get(manifest, "version");
-	char executable[PATH_MAX];
+	json_auto_t *manifest = NULL;
+	const json_t *version;
+	char path[2 * PATH_MAX];
+	char found[PATH_MAX];
 
+	(void)snprintf(path, sizeof path, PACKAGE_NPX_TREES "/*/node_modules/%s/package.json",
+	               name);
+	if (!find_first(path, found))
+		return NULL;
+	manifest = package_contents_load(found);
+	version = json_object_get(manifest, "version");
 	if (program[0] == '\0')
 		program = default_program(name, json_object_get(manifest, "bin"));
-	(void)snprintf(executable, sizeof executable, "node_modules/.bin/%s", program);
-	return describe(executable, json_string_value(version), json_string_length(version));
+	(void)snprintf(path, sizeof path, "%.*s.bin/%s",
+	               (int)(strlen(found) - strlen(name) - strlen("/package.json")), found,
+	               program);
+	return describe(path, json_string_value(version), json_string_length(version));
 }
 
 /* --- uv -------------------------------------------------------------------------------------- */
-
-static bool find_first(const char *pattern, char ret[PATH_MAX])
-{
-	glob_t found = {0};
-	const bool exists = glob(pattern, 0, NULL, &found) == 0;
-
-	(void)snprintf(ret, PATH_MAX, "%s", exists ? found.gl_pathv[0] : "");
-	globfree(&found);
-	return exists;
-}
 
 /* uv names the environment after the normalized package name. Its metadata is in
  * NAME-VERSION.dist-info, where older tools do not normalize NAME. */

@@ -7,11 +7,17 @@
 
 /* Subdirectories of an installation. */
 #define PACKAGE_UV_TOOLS  "tools"
-#define PACKAGE_NPM_CACHE "cache"
+#define PACKAGE_CACHE     "cache"
+#define PACKAGE_NPX_TREES PACKAGE_CACHE "/_npx"
+#define PACKAGE_UV_CACHE  PACKAGE_CACHE "/uv"
 
 /* Describe the installation in the working directory. name and program are those of struct
  * package_command, so name is "" for uv. Returns a new object {"executable": RELATIVE_PATH,
  * "version": TEXT}, or NULL if there is no such executable. */
 json_t *package_contents_describe(const char *name, const char *program);
+
+/* Return the JSON file at a path below the working directory, or NULL if it is invalid or a
+ * symbolic link leads to it. */
+json_t *package_contents_load(const char *relative);
 
 #endif

@@ -1,8 +1,7 @@
 /* The installation gets no per-user values or write paths, and calls wait for it for up to
  * their timeout. Files that an install script leaves in HOME, such as a browser, appear in each
  * user's home: small ones as copies, and the rest as read-only links. Package caches and
- * credential files are left out. Inherited registry URLs lose their user, percent-encoded
- * password and query, but not their path, and variables in .npmrc are not expanded. */
+ * credential files are left out. */
 #include "upstream/package/package.h"
 
 #include <limits.h>
@@ -13,7 +12,9 @@
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "telemetry/metrics/upstream_stats.h"
+#include "upstream/config/registries.h"
 #include "upstream/diagnostics/output.h"
+#include "upstream/package/pruning.h"
 #include "upstream/package/recipe.h"
 #include "upstream/package/store.h"
 #include "upstream/process/cgroup_tree.h"
@@ -30,7 +31,15 @@ enum {
 	OUTPUT_MAX = 1 << 20, /* bytes of a step's stdout */
 };
 
-enum package_step { STEP_IDLE, STEP_FINDING, STEP_WAITING, STEP_INSTALLING, STEP_COMMITTING };
+enum package_step {
+	STEP_IDLE,
+	STEP_FINDING,
+	STEP_WAITING,
+	STEP_DOWNLOADING,
+	STEP_CLEARING,
+	STEP_INSTALLING,
+	STEP_COMMITTING,
+};
 
 /* A complete installation. */
 struct package_version {
@@ -39,6 +48,7 @@ struct package_version {
 	unsigned processes;
 	bool current;
 	char number[64];
+	char old_nodejs[256]; /* see package_old_nodejs(), or empty */
 	char directory[PATH_MAX];
 	char files[PATH_MAX + sizeof PACKAGE_FILES];
 	char executable[2 * PATH_MAX];
@@ -58,6 +68,7 @@ struct package {
 	int64_t step_ms;                /* when the latest step started */
 	struct subprocess *child;       /* NULL in STEP_IDLE and STEP_WAITING */
 	struct pool_process *installer; /* set while child is npm or uv */
+	enum package_run run;           /* the latest that has started */
 	struct process_output output;
 	char directory[PATH_MAX]; /* the incomplete installation, after STEP_FINDING */
 
@@ -72,7 +83,7 @@ struct package_set {
 	struct queue all;          /* the packages of all upstreams, including those of trials */
 	struct queue versions;     /* current or in use, or unused until the next prune */
 	struct subprocess *pruner; /* never runs together with a step */
-	json_t *abandoned; /* recipe IDs of ended trials, until the next prune; owned; or NULL */
+	json_t *news; /* items for the next package_prune(), besides the versions; owned; or NULL */
 	int64_t next_prune_ms; /* -1 before the first tick */
 };
 
@@ -117,6 +128,7 @@ static struct subprocess *spawn_helper(const struct upstream_set *set, json_t *a
 }
 
 static struct subprocess *spawn_installer(const struct package *package,
+                                          const struct registry_settings *settings,
                                           const struct subprocess_ops *ops, char *errmsg)
 {
 	const struct upstream *up = package->upstream;
@@ -128,8 +140,8 @@ static struct subprocess *spawn_installer(const struct package *package,
 	char **env;
 
 	(void)snprintf(staging, sizeof staging, "%s/" PACKAGE_STAGING, package->directory);
-	arguments = package_recipe_arguments(&package->recipe, up, staging);
-	environment = package_recipe_environment(up, staging);
+	arguments = package_recipe_arguments(&package->recipe, up, package->run, staging);
+	environment = package_recipe_environment(up, package->run, settings->variables, staging);
 	argv = to_vector(arguments);
 	env = to_vector(environment);
 	if (argv != NULL && env != NULL) {
@@ -140,9 +152,9 @@ static struct subprocess *spawn_installer(const struct package *package,
 		                                         .output_max = OUTPUT_MAX,
 		                                         .lossy_stderr = true,
 		                                         .watchdog = up->set->guard};
-		const struct instance_owner nobody = {.package = {.directory = staging}};
 
-		if (confinement_spawn(up, nobody, &config, ops, &child, errmsg) != ST_OK)
+		if (confinement_spawn_installer(up, settings, &config, ops, &child, errmsg) !=
+		    ST_OK)
 			child = NULL;
 	}
 	free((void *)argv);
@@ -155,6 +167,29 @@ static struct subprocess *spawn_installer(const struct package *package,
 /* Makes the installer's failure read like that of a client's instance, which has no advice about
  * "discovery". */
 static const struct affinity_key no_session = {.is_principal = true};
+
+static bool runs_package_manager(enum package_step step)
+{
+	return step == STEP_DOWNLOADING || step == STEP_INSTALLING;
+}
+
+static void prune_with(const struct package *package, json_t *item)
+{
+	struct package_set *packages = package->upstream->set->packages;
+
+	if (packages->news == NULL)
+		packages->news = json_array();
+	(void)json_array_append_new(packages->news, item);
+	packages->next_prune_ms = 0;
+}
+
+/* A rollback may need the current version again, unless only a trial has it. */
+static void note_service(const struct package *package)
+{
+	if (!upstream_set_is_trial(package->upstream->set))
+		prune_with(package,
+		           json_sprintf(PACKAGE_IN_FORCE "%s", package->current->directory));
+}
 
 static void enter_step(struct package *package, enum package_step step)
 {
@@ -224,6 +259,7 @@ static void set_current(struct package *package, const json_t *report)
 	package->changed = package->changed || package->current != NULL;
 	drop_current(package);
 	package->current = version;
+	note_service(package);
 	upstream_log(up->config, UPSTREAM_LOG_NOTICE, "%s version %s of %s",
 	             package->step == STEP_FINDING ? "using the installed" : "installed",
 	             version->number, package->recipe.command.requirement);
@@ -246,6 +282,8 @@ static void handle_report(struct package *package, const json_t *report)
 		if (package->current == NULL ||
 		    strcmp(package->current->directory, package->directory) != 0)
 			set_current(package, report);
+		(void)snprintf(package->current->old_nodejs, sizeof package->current->old_nodejs,
+		               "%s", json_get_str(report, "old_nodejs"));
 		package->backoff = (struct upstream_backoff){0};
 		package->ended = package->succeeded = package->attempted;
 		stop_step(package);
@@ -262,7 +300,7 @@ static void on_step_stderr(void *arg, const char *line, size_t len)
 
 static const char *step_program(const struct package *package)
 {
-	if (package->step != STEP_INSTALLING)
+	if (!runs_package_manager(package->step))
 		return PACKAGE_STORE_HELPER;
 	return package->recipe.command.manager == PACKAGE_NPM ? "npm" : "uv";
 }
@@ -271,7 +309,7 @@ static const char *step_program(const struct package *package)
 static const char *find_refusal(const struct package *package,
                                 const struct subprocess_result *result)
 {
-	if (package->step != STEP_INSTALLING || package->upstream->config->sandbox == NULL)
+	if (!runs_package_manager(package->step) || package->upstream->config->sandbox == NULL)
 		return NULL;
 	return result->reason == SUBPROCESS_EXITED ? sandbox_describe_refusal(result->code) : NULL;
 }
@@ -289,8 +327,8 @@ static void on_step_exit(void *arg, const struct subprocess_result *result)
 		json_auto_t *report = NULL;
 
 		process_output_stop(&package->output);
-		if (package->step == STEP_INSTALLING) {
-			enter_step(package, STEP_COMMITTING);
+		if (package->step != STEP_FINDING && package->step != STEP_COMMITTING) {
+			enter_step(package, package->step + 1);
 			return;
 		}
 		report = json_loadb((const char *)result->output, result->len, 0, NULL);
@@ -319,6 +357,8 @@ static json_t *helper_arguments(const struct package *package)
 {
 	const struct package_command *command = &package->recipe.command;
 
+	if (package->step == STEP_CLEARING)
+		return json_pack("[s, s, s]", PACKAGE_STORE_HELPER, "clear", package->directory);
 	if (package->step == STEP_COMMITTING)
 		return json_pack("[s, s, s, s, s]", PACKAGE_STORE_HELPER, "commit",
 		                 package->directory, command->name, command->program);
@@ -333,15 +373,44 @@ static void on_installer_killed(void *arg, enum pool_stop_cause cause, const cha
 	fail(arg, reason);
 }
 
+/* Read the host's settings for the step, and choose its run. Without credentials, a separate
+ * download is needless, and the step becomes the installation. */
+static bool prepare_run(struct package *package, struct registry_settings *ret, char *errmsg)
+{
+	struct upstream_config *config = package->upstream->config;
+	const enum registry_scope scope =
+	    package->recipe.command.manager == PACKAGE_NPM ? REGISTRIES_OF_NPM : REGISTRIES_OF_UV;
+
+	if (package->step == STEP_DOWNLOADING) {
+		if (!registries_read(config, scope, ret, errmsg, SUBPROCESS_ERRMSG_MAX))
+			return false;
+		registry_settings_redact(ret, config);
+		if (ret->n_credentials > 0) {
+			package->run = PACKAGE_RUN_DOWNLOAD;
+			return true;
+		}
+		registry_settings_close(ret);
+		enter_step(package, STEP_INSTALLING);
+	}
+	if (package->run == PACKAGE_RUN_DOWNLOAD)
+		package->run = PACKAGE_RUN_OFFLINE;
+	return registries_read(config, REGISTRIES_PUBLIC, ret, errmsg, SUBPROCESS_ERRMSG_MAX);
+}
+
 /* Install scripts are untrusted code, so the installer belongs to the pool like an instance. */
 static void start_installer(struct package *package, const struct subprocess_ops *ops, char *errmsg)
 {
 	static const struct pool_process_ops pool_ops = {.stop = on_installer_killed};
+	struct registry_settings settings = {0};
 
 	if (process_pool_request(package->upstream, NULL, &pool_ops, package,
 	                         &package->installer) != ST_OK)
 		return;
-	package->child = spawn_installer(package, ops, errmsg);
+	if (prepare_run(package, &settings, errmsg)) {
+		package_recipe_add_files(&package->recipe, &settings.files);
+		package->child = spawn_installer(package, &settings, ops, errmsg);
+	}
+	registry_settings_close(&settings);
 	if (package->child != NULL)
 		process_pool_spawned(package->installer, subprocess_pid(package->child));
 }
@@ -355,10 +424,8 @@ static void run_step(struct package *package, enum package_step step)
 
 	enter_step(package, step);
 	package->step_ms = upstream_set_now_ms(up->set);
-	if (step == STEP_INSTALLING) {
-		upstream_log(up->config, UPSTREAM_LOG_NOTICE, "installing %s",
-		             package->recipe.command.requirement);
-		confinement_sweep_soon(up->set->confinement); /* for abandoned installations */
+	if (runs_package_manager(step)) {
+		confinement_sweep_soon(up->set->confinement); /* for what was discarded */
 		start_installer(package, &ops, errmsg);
 	} else {
 		package->child = spawn_helper(up->set, helper_arguments(package), &ops, errmsg);
@@ -375,8 +442,8 @@ static bool has_install_slot(struct upstream_set *set, int64_t now_ms)
 	unsigned n = 0;
 
 	QUEUE_EACH (struct package, package, &set->packages->all, link)
-		n +=
-		    package->step == STEP_INSTALLING && now_ms - package->step_ms < SLOW_INSTALL_MS;
+		n += package->step > STEP_WAITING && package->step < STEP_COMMITTING &&
+		     now_ms - package->step_ms < SLOW_INSTALL_MS;
 	return n < INSTALLS_MAX;
 }
 
@@ -432,15 +499,24 @@ static bool claim_store(const struct package *package)
 	return true;
 }
 
+static void begin_installation(struct package *package)
+{
+	upstream_log(package->upstream->config, UPSTREAM_LOG_NOTICE, "installing %s",
+	             package->recipe.command.requirement);
+	package->run = PACKAGE_RUN_INSTALL;
+	run_step(package, package_recipe_can_download(&package->recipe) ? STEP_DOWNLOADING
+	                                                                : STEP_INSTALLING);
+}
+
 static void advance(struct package *package, int64_t now_ms)
 {
 	if (!package->enabled || package->child != NULL || package->upstream->set->held)
 		return;
-	if (package->step == STEP_COMMITTING) {
-		run_step(package, STEP_COMMITTING);
+	if (package->step > STEP_WAITING) {
+		run_step(package, package->step);
 	} else if (package->step == STEP_WAITING) {
 		if (has_install_slot(package->upstream->set, now_ms))
-			run_step(package, STEP_INSTALLING);
+			begin_installation(package);
 	} else if (is_attempt_due(package, now_ms) && claim_store(package)) {
 		package->attempted = package->requested;
 		package->suspect = false;
@@ -484,19 +560,14 @@ static void adopt_version(struct package *package)
 		package->current = other->current;
 		package->current->package = package;
 		other->current = NULL;
+		note_service(package);
 	}
 }
 
 void package_abandon(const struct package *package)
 {
-	struct package_set *packages = package->upstream->set->packages;
-
-	if (package->recipe.id[0] == '\0')
-		return;
-	if (packages->abandoned == NULL)
-		packages->abandoned = json_array();
-	(void)json_array_append_new(packages->abandoned, json_string(package->recipe.id));
-	packages->next_prune_ms = 0;
+	if (package->recipe.id[0] != '\0')
+		prune_with(package, json_string(package->recipe.id));
 }
 
 void package_suspend(struct package *package)
@@ -538,6 +609,22 @@ const char *package_failure(const struct package *package)
 	               package->backoff.failures > 0
 	           ? package->backoff.reason
 	           : NULL;
+}
+
+/* The helper has asked the Node.js in the node's own PATH. */
+const char *package_old_nodejs(const struct package *package)
+{
+	if (package->current == NULL || package->current->old_nodejs[0] == '\0' ||
+	    json_object_get(package->upstream->config->written_env, "PATH") != NULL)
+		return NULL;
+	return package->current->old_nodejs;
+}
+
+struct package_access package_current_access(const struct package *package)
+{
+	if (package->current == NULL)
+		return (struct package_access){0};
+	return (struct package_access){package->current->files, package->current->executable};
 }
 
 void package_retry(struct package *package)
@@ -590,7 +677,7 @@ struct package_version *package_acquire(struct package *package,
 	for (char *const *word = package->recipe.command.args; *word != NULL; word++)
 		ret_argv[n++] = *word;
 	ret_argv[n] = NULL;
-	*ret_access = (struct package_access){version->files, version->executable};
+	*ret_access = package_current_access(package);
 	version->processes++;
 	return version;
 }
@@ -636,9 +723,8 @@ static void prune(struct upstream_set *set, int64_t now_ms)
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): versions are unlinked first */
 	QUEUE_EACH (struct package_version, version, &packages->versions, link)
 		ok = ok && json_array_append_new(arguments, json_string(version->directory)) == 0;
-	/* An ID names an owner, but none of its installations, so only those in use are kept. */
-	(void)json_array_extend(arguments, packages->abandoned);
-	(void)json_array_clear(packages->abandoned);
+	(void)json_array_extend(arguments, packages->news);
+	(void)json_array_clear(packages->news);
 	if (ok)
 		packages->pruner = spawn_helper(set, arguments, &ops, errmsg);
 	else
@@ -682,7 +768,7 @@ void package_set_tick(struct upstream_set *set, int64_t now_ms)
 	}
 	forget_unused_versions(packages);
 	if (idle && now_ms >= packages->next_prune_ms &&
-	    (confinement_is_used(set) || json_array_size(packages->abandoned) > 0))
+	    (confinement_is_used(set) || json_array_size(packages->news) > 0))
 		prune(set, now_ms);
 }
 
@@ -694,8 +780,6 @@ void package_set_close(struct upstream_set *set)
 	if (set->packages->pruner != NULL)
 		subprocess_kill(set->packages->pruner);
 	set->packages->pruner = NULL;
-	json_decref(set->packages->abandoned);
-	set->packages->abandoned = NULL;
 }
 
 void package_set_free(struct package_set *packages)
@@ -704,5 +788,6 @@ void package_set_free(struct package_set *packages)
 		return;
 	QUEUE_EACH (struct package_version, version, &packages->versions, link)
 		free(version);
+	json_decref(packages->news);
 	free(packages);
 }

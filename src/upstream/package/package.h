@@ -1,10 +1,14 @@
 /* Installs the package of a sandboxed npx or uvx upstream once per node, so that its instances
  * share one read-only copy and need no resident launcher. See doc/guides/sandbox.md.
  *
- *   IDLE -> FINDING -> [WAITING -> INSTALLING -> COMMITTING ->] IDLE
+ *   IDLE -> FINDING -> [WAITING -> [DOWNLOADING -> CLEARING ->] INSTALLING -> COMMITTING ->] IDLE
  *
- * FINDING and COMMITTING run the helper of store.h, and INSTALLING runs the package manager in the
- * sandbox. After a failure, the sequence is repeated with backoff. An update takes the same steps
+ * DOWNLOADING and INSTALLING run the package manager in the sandbox, and the others the helper of
+ * store.h. An install script can read whatever its package manager can. If the host has registry
+ * credentials, they therefore go only to DOWNLOADING, which runs no code of a package. CLEARING
+ * leaves just its cache, from which INSTALLING works offline.
+ *
+ * After a failure, the sequence is repeated with backoff. An update takes the same steps
  * while the current version stays in use. HTTP thread only.
  *
  * Sharing the package manager's cache instead would let one user alter another's code. */
@@ -52,6 +56,12 @@ bool package_is_ready(const struct package *package);
 bool package_is_installed(const struct package *package);
 /* Return why the package is missing until the next attempt, or NULL if there is no such failure. */
 const char *package_failure(const struct package *package);
+/* Return how the host's Node.js is too old for the installation, or NULL if it is not known to be.
+ */
+const char *package_old_nodejs(const struct package *package);
+#define PACKAGE_NODEJS_FIX "install a newer Node.js on that host"
+/* Return the access of new processes to the installation, which is empty if there is none. */
+struct package_access package_current_access(const struct package *package);
 /* Repeat a failed installation without further delay, because its credentials have changed. */
 void package_retry(struct package *package);
 /* Check soon that the installation still exists, because a process failed to start. */

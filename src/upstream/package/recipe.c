@@ -5,10 +5,13 @@
 #include <openssl/evp.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "upstream/config/config.h"
+#include "upstream/config/registry_settings.h"
 #include "upstream/core/state.h"
 #include "upstream/package/contents.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum { DIGEST_DIGITS = (PACKAGE_ID_SIZE - 2) / 2 };
 
@@ -76,46 +79,112 @@ bool package_recipe_read(const struct upstream *up, struct package_recipe *ret)
 	return ok && write_digest(&key, ret->id + DIGEST_DIGITS + 1);
 }
 
-/* npm is installed beside npx, and uv beside uvx. Neither keeps a cache, so an update always asks
- * the registry. Instances cannot write Python's bytecode, so uv compiles it. */
-json_t *package_recipe_arguments(const struct package_recipe *recipe, const struct upstream *up,
-                                 const char *staging)
+bool package_recipe_can_download(const struct package_recipe *recipe)
 {
 	const struct package_command *command = &recipe->command;
-	const char *launcher = up->config->argv[0];
-	const size_t stem = strlen(launcher) - 1;
-	json_t *list =
-	    command->manager == PACKAGE_NPM
-	        ? json_pack("[s%+, s, s, s, s, s+, s++]", launcher, stem, "m", "install",
-	                    "--no-audit", "--no-fund", "--no-update-notifier", "--prefix=", staging,
-	                    "--cache=", staging, "/" PACKAGE_NPM_CACHE)
-	        : json_pack("[s%, s, s, s, s]", launcher, stem, "tool", "install", "--no-cache",
-	                    "--compile-bytecode");
 
-	for (size_t i = 0; i < command->n_options; i++)
-		(void)json_array_append_new(list, json_string_nocheck(command->options[i]));
-	(void)json_array_append_new(list, json_string_nocheck(command->requirement));
+	for (size_t i = 0; i < command->n_options; i++) {
+		if (text_starts_with(command->options[i], "git+"))
+			return false;
+	}
+	return !text_starts_with(command->requirement, "git+");
+}
+
+/* npx itself installs, because `npm install` accepts other settings and finds other files. */
+static json_t *npm_arguments(const char *npx, enum package_run run, const char *staging)
+{
+	json_t *list = json_pack("[s, s, s, s, s, s++]", npx, "--yes", "--no-audit", "--no-fund",
+	                         "--no-update-notifier", "--cache=", staging, "/" PACKAGE_CACHE);
+	/* For a dependency from Git, npm runs its "prepare" script despite --ignore-scripts, and a
+	 * second npm that obeys its .npmrc. The invalid option keeps that one from starting. */
+	json_auto_t *without_code =
+	    json_pack("[s, s, s, s]", "--ignore-scripts", "--script-shell=/bin/true",
+	              "--logs-max=0", "--node-options=--no-git-builds-with-registry-credentials");
+
+	if (run == PACKAGE_RUN_DOWNLOAD)
+		(void)json_array_extend(list, without_code);
+	if (run == PACKAGE_RUN_OFFLINE)
+		(void)json_array_append_new(list, json_string("--offline"));
 	return list;
 }
 
-static bool has_name(const char *variable, const char *name)
+/* uv is installed beside uvx. Instances cannot write Python's bytecode, so uv compiles it. That
+ * runs the .pth files of packages, just as a build runs their backends. */
+static json_t *uv_arguments(const char *uvx, enum package_run run, const char *staging)
 {
-	return text_starts_with(variable, name) && variable[strlen(name)] == '=';
+	json_t *list =
+	    json_pack("[s%, s, s, s]", uvx, strlen(uvx) - 1, "tool", "install",
+	              run == PACKAGE_RUN_DOWNLOAD ? "--no-compile-bytecode" : "--compile-bytecode");
+	json_auto_t *only_wheels =
+	    json_pack("[s, s++]", "--no-build", "--cache-dir=", staging, "/" PACKAGE_UV_CACHE);
+
+	if (run == PACKAGE_RUN_INSTALL)
+		(void)json_array_append_new(list, json_string("--no-cache"));
+	else
+		(void)json_array_extend(list, only_wheels);
+	if (run == PACKAGE_RUN_OFFLINE)
+		(void)json_array_append_new(list, json_string("--offline"));
+	return list;
 }
 
-json_t *package_recipe_environment(const struct upstream *up, const char *staging)
+/* No cache outlives an installation, so an update always asks the registry. */
+json_t *package_recipe_arguments(const struct package_recipe *recipe, const struct upstream *up,
+                                 enum package_run run, const char *staging)
 {
-	json_t *list = json_pack("[s++, s++]", "UV_TOOL_DIR=", staging, "/" PACKAGE_UV_TOOLS,
-	                         "UV_TOOL_BIN_DIR=", staging, "/bin");
+	const struct package_command *command = &recipe->command;
+	const bool is_npm = command->manager == PACKAGE_NPM;
+	json_t *list = is_npm ? npm_arguments(up->config->argv[0], run, staging)
+	                      : uv_arguments(up->config->argv[0], run, staging);
+
+	for (size_t i = 0; i < command->n_options; i++)
+		(void)json_array_append_new(list, json_string_nocheck(command->options[i]));
+	(void)json_array_append_new(list, json_string("--"));
+	(void)json_array_append_new(list,
+	                            json_string_nocheck(is_npm ? "true" : command->requirement));
+	return list;
+}
+
+/* npm would export --package to install scripts, where it breaks their own uses of npx. The
+ * manifest keeps it from looking for a project further up. */
+void package_recipe_add_files(const struct package_recipe *recipe, json_t **files)
+{
+	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
+
+	if (recipe->command.manager != PACKAGE_NPM)
+		return;
+	json_write(&quoted, json_pack("[o]", json_text(recipe->command.requirement)));
+	registry_settings_append(files, "../package.json={}\n");
+	registry_settings_append(files, "../.npmrc=package[]=%.*s\n", (int)quoted.len - 2,
+	                         buf_text(&quoted) + 1);
+}
+
+/* The installer cannot write where some of these lead, and uv rejects others beside our options. */
+static bool is_replaced(const char *variable)
+{
+	return package_variable_is_location(variable) ||
+	       registry_name_matches(variable, "@(TMPDIR|XDG_CACHE_HOME|UV_TOOL_BIN_DIR|"
+	                                       "UV_NO_CACHE|UV_COMPILE_BYTECODE)");
+}
+
+json_t *package_recipe_environment(const struct upstream *up, enum package_run run,
+                                   const json_t *inherited, const char *staging)
+{
+	/* The home of a download is discarded. */
+	const char *place = run == PACKAGE_RUN_DOWNLOAD ? "/" SANDBOX_PACKAGE_HOME : "";
+	json_t *list = json_pack("[s+++, s+++]", "UV_TOOL_DIR=", staging, place,
+	                         "/" PACKAGE_UV_TOOLS, "UV_TOOL_BIN_DIR=", staging, place, "/bin");
+	const size_t n_own = up->config->n_own_variables;
 	bool has_python_dir = false;
 
-	for (char *const *variable = up->config->env; *variable != NULL; variable++) {
-		has_python_dir = has_python_dir || has_name(*variable, "UV_PYTHON_INSTALL_DIR");
-		/* The installer cannot write where these lead. */
-		if (!package_variable_is_location(*variable) && !has_name(*variable, "TMPDIR") &&
-		    !has_name(*variable, "UV_TOOL_BIN_DIR") &&
-		    !has_name(*variable, "XDG_CACHE_HOME"))
-			(void)json_array_append_new(list, json_string_nocheck(*variable));
+	for (size_t i = 0; i < n_own + json_array_size(inherited); i++) {
+		const char *variable =
+		    i < n_own ? up->config->env[i]
+		              : json_string_value(json_array_get(inherited, i - n_own));
+
+		has_python_dir =
+		    has_python_dir || text_starts_with(variable, "UV_PYTHON_INSTALL_DIR=");
+		if (!is_replaced(variable))
+			(void)json_array_append_new(list, json_string_nocheck(variable));
 	}
 	/* Instances need the interpreter, if uv has to download one. */
 	if (!has_python_dir)

@@ -26,11 +26,25 @@ bool package_recipe_applies(const struct upstream_config *config, bool is_local,
 /* Fill in *ret. Returns false if the upstream's command has to run as it is written. */
 bool package_recipe_read(const struct upstream *up, struct package_recipe *ret);
 
-/* Return the command line that installs into the absolute path staging, as a new array of strings.
- * Returns NULL if a path is not UTF-8. */
+/* What one run of the package manager does. */
+enum package_run {
+	PACKAGE_RUN_INSTALL,
+	PACKAGE_RUN_DOWNLOAD, /* with the host's credentials; it runs no code of a package */
+	PACKAGE_RUN_OFFLINE,  /* installs what that has left in the cache */
+};
+
+/* Return whether the package can be downloaded without running its code. */
+bool package_recipe_can_download(const struct package_recipe *recipe);
+
+/* Return the command line of a run in the absolute path staging, as a new array of strings. Returns
+ * NULL if a path is not UTF-8. */
 json_t *package_recipe_arguments(const struct package_recipe *recipe, const struct upstream *up,
-                                 const char *staging);
-/* Return its environment likewise. It has no per-user values, not even those of "discovery". */
-json_t *package_recipe_environment(const struct upstream *up, const char *staging);
+                                 enum package_run run, const char *staging);
+/* Return its environment likewise, with the array `inherited` after the entry's own variables. It
+ * has no per-user values, not even those of "discovery". */
+json_t *package_recipe_environment(const struct upstream *up, enum package_run run,
+                                   const json_t *inherited, const char *staging);
+/* Add the files that it needs in staging to an array like registry_settings.files. */
+void package_recipe_add_files(const struct package_recipe *recipe, json_t **files);
 
 #endif

@@ -8,12 +8,15 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "lib/base/array.h"
+#include "lib/base/json_text.h"
 #include "lib/base/text.h"
+#include "upstream/config/registries.h"
 #include "upstream/package/contents.h"
+#include "upstream/package/engines.h"
+#include "upstream/package/pruning.h"
 #include "upstream/sandbox/sandbox.h"
 
 #define DESCRIPTION "description.json"
@@ -22,7 +25,10 @@
 /* What package managers and their scripts leave in an installation that instances must not see:
  * caches, logs and the files in which tools keep credentials. */
 #define IN_HOME(path) SANDBOX_PACKAGE_HOME "/" path
-static const char *const installer_files[] = {PACKAGE_NPM_CACHE,
+static const char *const installer_files[] = {PACKAGE_CACHE "/_cacache",
+                                              PACKAGE_CACHE "/_logs",
+                                              PACKAGE_UV_CACHE,
+                                              IN_HOME(REGISTRIES_COPIES),
                                               IN_HOME(".npm"),
                                               IN_HOME(".npmrc"),
                                               IN_HOME(".yarnrc"),
@@ -67,6 +73,8 @@ static void enter_new_directory(const char *path)
 {
 	char directory[PATH_MAX];
 
+	(void)json_object_set_new(description, "old_nodejs",
+	                          package_engines_check(json_get_str(description, "executable")));
 	if (getcwd(directory, sizeof directory) == NULL ||
 	    json_object_set_new(description, "directory", json_string(directory)) != 0 ||
 	    json_dumpfd(description, STDOUT_FILENO, 0) != 0)
@@ -88,11 +96,6 @@ static json_t *load_description(const char *directory)
 		fail("create", path);
 	(void)snprintf(path, sizeof path, "%s/" DESCRIPTION, directory);
 	return json_load_file(path, 0, NULL);
-}
-
-static bool has_same_owner(const char *name, const char *other)
-{
-	return strncmp(name, other, strcspn(name, "-") + 1) == 0;
 }
 
 static DIR *open_packages(void)
@@ -118,7 +121,7 @@ static DIR *open_packages(void)
 		const unsigned long number = dash == NULL ? 0 : strtoul(dash + 1, NULL, 10);
 		json_auto_t *description = NULL;
 
-		if (!has_same_owner(prefix, entry->d_name))
+		if (!package_has_same_owner(prefix, entry->d_name))
 			continue;
 		description = load_description(entry->d_name);
 		highest = number > highest ? number : highest;
@@ -189,30 +192,18 @@ static void discard_installer_files(const char *directory)
 	report(load_description("."));
 }
 
-[[noreturn]] static void prune(char *const *kept)
+/* The home has the credentials. npx would take its tree for complete, and run no script. */
+[[noreturn]] static void clear(const char *directory)
 {
-	const time_t retention_s = (time_t)SANDBOX_HOME_RETENTION_DAYS * 24 * 3600;
-	DIR *stream = open_packages();
-	const struct dirent *entry;
+	static const char home[] = PACKAGE_STAGING "/" SANDBOX_PACKAGE_HOME;
+	static const char trees[] = PACKAGE_STAGING "/" PACKAGE_NPX_TREES;
 
-	while ((entry = readdir(stream)) != NULL) {
-		bool superseded = false;
-		bool in_use = false;
-		struct stat st;
-
-		if (entry->d_name[0] == '.' || lstat(entry->d_name, &st) != 0)
-			continue;
-		for (char *const *directory = kept; *directory != NULL; directory++) {
-			in_use = in_use || strcmp(basename(*directory), entry->d_name) == 0;
-			superseded =
-			    superseded || has_same_owner(basename(*directory), entry->d_name);
-		}
-		if (in_use)
-			(void)utimensat(AT_FDCWD, entry->d_name, NULL, 0);
-		else if (superseded || time(NULL) - st.st_mtime > retention_s)
-			sandbox_discard("..", entry->d_name);
-	}
-	(void)closedir(stream);
+	if (chdir(directory) != 0)
+		fail("enter", directory);
+	sandbox_discard("../..", home);
+	sandbox_discard("../..", trees);
+	if (mkdir(home, S_IRWXU) != 0 || (rmdir(trees) != 0 && errno != ENOENT))
+		fail("clear", directory);
 	_exit(0);
 }
 
@@ -225,8 +216,11 @@ void package_store_main(char **argv)
 	if (argc >= 3 && strcmp(argv[1], "prune") == 0) {
 		if (chdir(argv[2]) != 0 || chdir(SANDBOX_PACKAGES) != 0)
 			_exit(0);
-		prune(argv + 3);
+		package_prune(argv + 3);
+		_exit(0);
 	}
+	if (argc == 3 && strcmp(argv[1], "clear") == 0)
+		clear(argv[2]);
 	if (argc == 5 && strcmp(argv[1], "commit") == 0)
 		commit(argv[2], argv[3], argv[4]);
 	if (argc != 4)

@@ -8,13 +8,13 @@
  *
  *   find HOMES OWNER-RECIPE             report the latest complete installation, or else create one
  *   create HOMES OWNER-RECIPE           report a new, empty installation
+ *   clear DIRECTORY                     discard all but the cache of a download
  *   commit DIRECTORY NAME PROGRAM       complete and report it; see package_contents_describe()
- *   prune HOMES DIRECTORY...            discard the other installations of these owners, and those
- *                                       that have not been named for SANDBOX_HOME_RETENTION_DAYS
+ *   prune HOMES ITEM...                 discard unused installations; see package_prune()
  *
  * A report is a JSON object on stdout with the absolute "directory". If that is complete, it also
- * has the "version", and the "executable" relative to PACKAGE_FILES. On failure, the helper writes
- * the cause to stderr and exits with 1. */
+ * has the "version", and the "executable" relative to PACKAGE_FILES, and perhaps "old_nodejs"
+ * (engines.h). On failure, the helper writes the cause to stderr and exits with 1. */
 #ifndef UPSTREAM_PACKAGE_STORE_H
 #define UPSTREAM_PACKAGE_STORE_H
 

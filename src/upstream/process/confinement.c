@@ -17,6 +17,7 @@
 #include "lib/os/path_io.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
+#include "upstream/config/registries.h"
 #include "upstream/config/sandbox.h"
 #include "upstream/config/variables.h"
 #include "upstream/process/cgroup_tree.h"
@@ -337,6 +338,16 @@ static void add_variable_paths(struct buf *policy, const struct upstream_config 
 	}
 }
 
+static void add_registries(struct buf *policy, const struct registry_settings *settings)
+{
+	add_items(policy, SANDBOX_HOME_FILE, settings->files);
+	add_items(policy, SANDBOX_HOME_VARIABLE, settings->home_variables);
+	add_items(policy, SANDBOX_SERVICE, settings->urls);
+	add_items(policy, SANDBOX_TRUST, settings->certificates);
+	add_items(policy, SANDBOX_IMPLICIT, settings->readable);
+	add_items(policy, SANDBOX_CONCEAL, settings->hidden);
+}
+
 static void add_quotas(struct buf *policy, const struct upstream *up, struct instance_owner owner)
 {
 	char id[HOME_OWNER_SIZE];
@@ -465,6 +476,7 @@ static bool load_origin(const struct upstream_set *set, char errmsg[SUBPROCESS_E
 /* If config->program is set, it is the node's own program. It then keeps its arguments, and gets
  * the policy so that it can start the launcher itself. */
 static enum status spawn(const struct upstream *up, struct instance_owner owner,
+                         const struct registry_settings *settings,
                          const struct subprocess_config *config, const struct subprocess_ops *ops,
                          struct subprocess **ret, char *errmsg)
 {
@@ -480,12 +492,19 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	begin_policy(&policy, up->set);
 	if (upstream_set_is_trial(up->set))
 		add_item(&policy, SANDBOX_TRIAL, "1");
-	add_home(&policy, up, owner);
+	/* Install scripts could leave code in the installer's TMPDIR, as in Node.js's cache. */
+	if (settings->keeps_credentials)
+		add_home_id(&policy, up,
+		            upstream_set_is_trial(up->set) ? "trial download" : "download",
+		            text_view(""));
+	else
+		add_home(&policy, up, owner);
 	add_home_facts(&policy, up, owner);
 	add_quotas(&policy, up, owner);
 	add_cgroup(&policy, up, owner);
 	add_paths(&policy, up, owner);
 	add_variable_paths(&policy, up->config);
+	add_registries(&policy, settings);
 	add_number(&policy, SANDBOX_MEMORY, config->memory_max);
 	add_items(&policy, SANDBOX_NETWORK, json_object_get(up->config->sandbox, "network"));
 	if (config->dir != NULL)
@@ -501,6 +520,35 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	launcher.dir = NULL;
 	launcher.memory_max = 0;
 	return start_launcher(up->set, launcher, &policy, text_view(""), ops, ret, errmsg);
+}
+
+enum status confinement_spawn_installer(const struct upstream *up,
+                                        const struct registry_settings *settings,
+                                        const struct subprocess_config *config,
+                                        const struct subprocess_ops *ops, struct subprocess **ret,
+                                        char errmsg[SUBPROCESS_ERRMSG_MAX])
+{
+	const struct instance_owner nobody = {.package = {.directory = config->dir}};
+
+	return spawn(up, nobody, settings, config, ops, ret, errmsg);
+}
+
+/* A server that is already installed can do without the settings of its package manager. */
+static enum status spawn_server(const struct upstream *up, struct instance_owner owner,
+                                const struct subprocess_config *config,
+                                const struct subprocess_ops *ops, struct subprocess **ret,
+                                char *errmsg)
+{
+	struct registry_settings settings = {0};
+	enum status st = ST_IO;
+
+	if (up->config->sandbox == NULL ||
+	    registries_read(up->config, REGISTRIES_PUBLIC, &settings, errmsg,
+	                    SUBPROCESS_ERRMSG_MAX) ||
+	    owner.package.executable != NULL)
+		st = spawn(up, owner, &settings, config, ops, ret, errmsg);
+	registry_settings_close(&settings);
+	return st;
 }
 
 static void log_helper_stderr(void *arg, const char *line, size_t len)
@@ -539,13 +587,13 @@ enum status confinement_spawn(const struct upstream *up, struct instance_owner o
 
 	if (!container_run_prepare(&run, config->argv, up->set->options.sandbox.data_dir,
 	                           up->config->sandbox != NULL))
-		return spawn(up, owner, config, ops, ret, errmsg);
+		return spawn_server(up, owner, config, ops, ret, errmsg);
 	client.argv = run.argv;
-	st = spawn(up, owner, &client, ops, ret, errmsg);
+	st = spawn_server(up, owner, &client, ops, ret, errmsg);
 	if (st != ST_OK)
 		return st;
 	(void)snprintf(run.client_pid, sizeof run.client_pid, "%ld", (long)subprocess_pid(*ret));
-	st = spawn(up, owner, &reaper, &reaper_ops, &started, errmsg);
+	st = spawn_server(up, owner, &reaper, &reaper_ops, &started, errmsg);
 	if (st != ST_OK)
 		subprocess_kill(*ret);
 	return st;

@@ -51,6 +51,16 @@ CHECKED enum status confinement_spawn(const struct upstream *up, struct instance
                                       const struct subprocess_ops *ops, struct subprocess **ret,
                                       char errmsg[SUBPROCESS_ERRMSG_MAX]);
 
+struct registry_settings;
+
+/* Start a package manager likewise, with these settings. It can write config->dir. */
+CHECKED enum status confinement_spawn_installer(const struct upstream *up,
+                                                const struct registry_settings *settings,
+                                                const struct subprocess_config *config,
+                                                const struct subprocess_ops *ops,
+                                                struct subprocess **ret,
+                                                char errmsg[SUBPROCESS_ERRMSG_MAX]);
+
 /* Return the name of owner's entry in upstream_home_dir as a new string, or NULL if the upstream
  * has no sandbox. */
 json_t *confinement_home_id(const struct upstream *up, struct instance_owner owner);

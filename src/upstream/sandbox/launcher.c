@@ -159,6 +159,7 @@ static void exclude_private_paths(struct ruleset *r, const struct sandbox_policy
 	ruleset_exclude(r, &r->secret, policy->homes);
 	exclude_all(r, &r->secret, policy, SANDBOX_PROTECT);
 	exclude_all(r, &r->pinned, policy, SANDBOX_PIN);
+	exclude_all(r, &r->hidden, policy, SANDBOX_CONCEAL);
 	if (getenv("HOME") != NULL)
 		ruleset_exclude(r, &r->hidden, getenv("HOME"));
 	for (size_t i = 0; i < foreign.n; i++)
@@ -181,6 +182,9 @@ static struct destinations *read_destinations(const struct sandbox_policy *polic
 		destinations.policy.has_default = !destinations.policy.offline;
 	if (env.n > 0)
 		host_network_add_proxies(&destinations.policy, env.items);
+	for (position = 0;
+	     (rule = sandbox_policy_next(policy, SANDBOX_SERVICE, &position)) != NULL;)
+		network_policy_add_url(&destinations.policy, rule);
 	destinations.cluster_fd = policy->cluster_fd == 0 ? -1 : policy->cluster_fd;
 	if (policy->cluster_fd != 0 && fcntl(policy->cluster_fd, F_SETFD, FD_CLOEXEC) != 0)
 		launcher_fail("cannot read the cluster's addresses: %s", strerror(errno));
@@ -328,6 +332,36 @@ static void set_java_directories(struct string_list *env, const char *command)
 	}
 }
 
+/* Return the home of the command, which for an installer is part of the installation. */
+static const char *find_home(const struct sandbox_policy *policy, const struct private_dirs *dirs)
+{
+	if (policy->package == NULL || policy->package_executable != NULL)
+		return dirs->home;
+	return launcher_format("%s/" SANDBOX_PACKAGE_HOME, policy->package);
+}
+
+/* A package manager without these files would use the public registry. */
+static void add_home_files(const struct sandbox_policy *policy, const char *home,
+                           struct string_list *env)
+{
+	const struct string_list files = policy_values(policy, SANDBOX_HOME_FILE);
+	const struct string_list variables = policy_values(policy, SANDBOX_HOME_VARIABLE);
+
+	for (size_t i = 0; i < files.n; i++) {
+		if (!package_home_put_file(home, files.items[i]) &&
+		    policy->package_executable == NULL)
+			launcher_refuse(SANDBOX_REFUSED_HOME, "cannot write %.*s in %s: %s",
+			                (int)strcspn(files.items[i], "="), files.items[i], home,
+			                strerror(errno));
+	}
+	for (size_t i = 0; i < variables.n; i++) {
+		char *path = launcher_format("%s", variables.items[i]);
+		const char *name = strsep(&path, "=");
+
+		set_default(env, name, launcher_format("%s/%s", home, path));
+	}
+}
+
 [[noreturn]] static void execute(const char *program, char *const *argv, char *const *env,
                                  rlim_t memory)
 {
@@ -363,10 +397,7 @@ static void set_java_directories(struct string_list *env, const char *command)
 	find_untrusted_paths(r, policy);
 	if (ruleset_is_untrusted(r, dirs.tmp_alias)) /* another user could redirect it */
 		dirs.tmp_alias = dirs.tmp;
-	if (policy->package != NULL && policy->package_executable == NULL)
-		set_default(&env, "HOME",
-		            launcher_format("%s/" SANDBOX_PACKAGE_HOME, policy->package));
-	set_default(&env, "HOME", dirs.home);
+	set_default(&env, "HOME", find_home(policy, &dirs));
 	set_default(&env, "TMPDIR", dirs.tmp_alias);
 	set_java_directories(&env, argv[0]);
 	exclude_private_paths(r, policy);
@@ -390,6 +421,7 @@ static void set_java_directories(struct string_list *env, const char *command)
 	supervisor_start(r, read_destinations(policy), argv);
 	home_prepare(&dirs);
 	package_home_update(dirs.home, policy->package_executable == NULL ? NULL : policy->package);
+	add_home_files(policy, find_home(policy, &dirs), &env);
 	report_denied_arguments(r, argv + 1);
 	limit_resources(policy, &dirs);
 	execute(program, argv, env.items, policy->memory_max);

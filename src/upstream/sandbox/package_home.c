@@ -1,5 +1,6 @@
 #include "upstream/sandbox/package_home.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <fts.h>
 #include <limits.h>
@@ -70,21 +71,30 @@ static void remove_package_files(const char *home)
 		(void)fts_close(tree);
 }
 
-static void copy_file(const char *from, const char *to)
+static bool create_copy(const char *path, const char *data, size_t len)
 {
 	static const struct timespec times[2] = {{.tv_sec = COPY_MTIME_S},
 	                                         {.tv_sec = COPY_MTIME_S}};
+	const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+	bool ok;
+
+	if (fd < 0)
+		return false;
+	ok = write(fd, data, len) == (ssize_t)len && futimens(fd, times) == 0;
+	if (!ok)
+		(void)unlink(path);
+	(void)close(fd);
+	return ok;
+}
+
+static void copy_file(const char *from, const char *to)
+{
 	static char data[COPY_BYTES_MAX];
 	const int in = open(from, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 	const ssize_t len = in < 0 ? -1 : read(in, data, sizeof data);
-	const int out =
-	    len < 0 ? -1 : open(to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
 
-	if (out >= 0) {
-		if (write(out, data, (size_t)len) != len || futimens(out, times) != 0)
-			(void)unlink(to);
-		(void)close(out);
-	}
+	if (len >= 0)
+		(void)create_copy(to, data, (size_t)len);
 	if (in >= 0)
 		(void)close(in);
 }
@@ -162,4 +172,26 @@ void package_home_update(const char *home, const char *package)
 		}
 	}
 	(void)close(lock);
+}
+
+/* Another process of the user may be reading the file, so it is replaced at once. */
+bool package_home_put_file(const char *home, const char *item)
+{
+	const char *text = strchr(item, '=') + 1;
+	char *path = launcher_format("%s/%.*s", home, (int)(text - item - 1), item);
+	const char *temporary = launcher_format("%s.%ld", path, (long)getpid());
+	struct stat st;
+	const bool exists = lstat(path, &st) == 0;
+
+	if (exists && !package_home_is_from_package(AT_FDCWD, path, &st))
+		return true;
+	if (text[0] == '\0')
+		return !exists || unlink(path) == 0 || errno == ENOENT;
+	for (char *slash = path + strlen(home); (slash = strchr(slash + 1, '/')) != NULL;) {
+		*slash = '\0';
+		(void)mkdir(path, S_IRWXU);
+		*slash = '/';
+	}
+	(void)unlink(temporary);
+	return create_copy(temporary, text, strlen(text)) && rename(temporary, path) == 0;
 }

@@ -23,4 +23,9 @@ bool package_home_is_from_package(int directory_fd, const char *path, const stru
  * missing. Call only inside the sandbox, because both trees are untrusted. */
 void package_home_update(const char *home, const char *package);
 
+/* Give the directory home a file that, like a package's, is not the user's. item is PATH=TEXT, and
+ * without TEXT the file is removed. One that the user has written stays. Returns false, with errno
+ * set, on failure. Call only inside the sandbox. */
+bool package_home_put_file(const char *home, const char *item);
+
 #endif

@@ -95,6 +95,11 @@ enum sandbox_item {
 	 * is an installer and can write it. */
 	SANDBOX_PACKAGE = 'k',
 	SANDBOX_PACKAGE_EXECUTABLE = 'K',
+	/* Repeatable, for the host's settings of package managers (config/registries.h). */
+	SANDBOX_HOME_FILE = 'F',     /* PATH=TEXT for package_home_put_file() */
+	SANDBOX_HOME_VARIABLE = 'V', /* NAME=PATH in the home, unless the command has NAME */
+	SANDBOX_SERVICE = 'S',       /* URL of a registry or proxy, which may be on this host */
+	SANDBOX_CONCEAL = 'C',       /* like SANDBOX_HIDE, but users do not control it */
 	SANDBOX_PACKER = 'z', /* optional, with any value: there is no command; see packer.h */
 };
 

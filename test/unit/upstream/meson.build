@@ -1,5 +1,6 @@
 foreach name, directory : {'client_files': 'config', 'container': 'process', 'credentials': 'auth', 'output': 'diagnostics',
-  'package_command': 'package', 'process_pool': 'process', 'remote_session': 'instance', 'sandbox_advice': 'diagnostics',
+  'package_command': 'package', 'package_pruning': 'package',
+  'process_pool': 'process', 'remote_session': 'instance', 'sandbox_advice': 'diagnostics',
   'list_expiry': 'instance', 'secret_mask': 'config', 'secret_text': 'config',
   'unversioned': 'config', 'upstream': '.', 'pins': '.', 'pin_review': '.', 'entries': '.',
   'verdict': 'diagnostics', 'schedule': 'instance', 'publications': '.'}

@@ -181,7 +181,7 @@ static bool add_option(struct command *command, const struct option_member *entr
 	case MEMBER_REVISION:
 		return add_revision(command, entry->member, text, 0);
 	case MEMBER_PART:
-		if (text != NULL) /* `show` only selects the part */
+		if (text != NULL) /* `show` and `rollback` only select the part */
 			return add_file(command, entry->member, text);
 		break;
 	case MEMBER_TRUE:
@@ -203,8 +203,12 @@ static bool build_request(struct command *command)
 		ok = count == 0 || (count == 1 && add_option(command, &option_members[i]));
 	}
 	if (json_object_get(command->request, "servers") != NULL ||
-	    json_object_get(command->request, "rules") != NULL)
+	    json_object_get(command->request, "rules") != NULL) {
+		if (is_action(command, "rollback"))
+			(void)json_object_set_new(command->request, "action",
+			                          json_string(REVISION_PARTIAL_ROLLBACK));
 		return ok && json_object_get(command->request, "other") == NULL;
+	}
 	return ok && !is_action(command, "apply");
 }
 
@@ -544,6 +548,8 @@ static const struct cli_flag history_flags[] = {
 };
 
 static const struct cli_flag rollback_flags[] = {
+    {"--servers", NULL, "Restore only the servers."},
+    {"--rules", NULL, "Restore only the access rules."},
     {"--force", NULL, "Check only the syntax."},
     {"--dry-run", NULL, "Check and show the change without committing it."},
     {"--message", "TEXT", "Record why, in the history and the audit log."},
@@ -616,8 +622,8 @@ const struct cli_command revision_commands[] = {
      .group = CLI_GROUP_SERVERS,
      .args = "[REVISION] [OPTION...]",
      .summary = "Apply an earlier revision",
-     .details = "The default is the previous one, but after a rollback, REVISION is required. The "
-                "exit codes are those of `apply`.",
+     .details = "The default undoes the latest change of what is restored, but after a rollback, "
+                "REVISION is required. The exit codes are those of `apply`.",
      .example = "7 --dry-run",
      .max_args = 1,
      .flags = rollback_flags,

@@ -9,5 +9,8 @@ extern const struct cli_command revision_commands[];
 
 /* Sent in place of the empty text that polls a change, to cancel it unless its commit has begun. */
 #define REVISION_REQUEST_CANCEL "cancel"
+/* The action of a rollback that names its parts. An older node rejects it, instead of restoring
+ * both. */
+#define REVISION_PARTIAL_ROLLBACK "partial rollback"
 
 #endif

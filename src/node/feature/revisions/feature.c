@@ -189,9 +189,13 @@ void revisions_on_request(struct frontend_request *message)
 	const char *peer = caller->node[0] != '\0' ? caller->node : caller->origin;
 	json_auto_t *request = parse_request(message);
 	const char *action = json_get_str(request, "action");
+	const bool is_partial = strcmp(action, REVISION_PARTIAL_ROLLBACK) == 0;
+	const bool is_rollback = is_partial || strcmp(action, "rollback") == 0;
 	char via[NODE_NAME_MAX + 16] = "control socket";
 	struct revision_change change = {
-	    .kind = strcmp(action, "rollback") == 0 ? CHANGE_KIND_ROLLBACK : CHANGE_KIND_APPLY,
+	    .kind = is_rollback ? CHANGE_KIND_ROLLBACK : CHANGE_KIND_APPLY,
+	    .keeps = {is_partial && !json_get_bool(request, "servers"),
+	              is_partial && !json_get_bool(request, "rules")},
 	    .parts = {json_object_get(request, "servers"), json_object_get(request, "rules")},
 	    .check_all = json_get_bool(request, "check_all"),
 	    .target = (uint64_t)json_get_int(request, "target"),

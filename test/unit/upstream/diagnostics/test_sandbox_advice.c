@@ -211,13 +211,15 @@ TEST(registries_lose_their_credentials)
 	    {"https://me@corp:hu#sh@r.example/", "https://r.example/"},
 	    {"https://me:/hush@r.example/", "https://r.example/"},
 	    {"me:hush@r.example/a", "r.example/a"},
+	    {"https://me:hush@a.example/,https://hush@b.example",
+	     "https://a.example/,https://b.example"},
 	    {"https://r.example/a?token=hush#hush", "https://r.example/a"},
 	    {"https://r.example:8443/feed@Local/", "https://r.example:8443/feed@Local/"},
 	    {"http://[::1]/feed@Local/", "http://[::1]/feed@Local/"},
 	    {"a=https://me:hush@a.example/  https://hush@b.example ",
-	     "a=https://a.example/ https://b.example"},
+	     "a=https://a.example/  https://b.example "},
 	    {"https://me:hush@a.example/\thttps://hush@b.example\nhttps://hush@c.example",
-	     "https://a.example/ https://b.example https://c.example"},
+	     "https://a.example/\thttps://b.example\nhttps://c.example"},
 	};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
@@ -258,21 +260,80 @@ TEST(the_entry_chooses_the_registry)
 	assert_string_equal(inherit("python3 a", NULL, "PIP_INDEX_URL", "a"), "");
 }
 
-TEST(only_registries_and_certificates_come_from_npmrc)
+TEST(all_other_variables_are_inherited)
 {
-	static const char text[] =
-	    "registry=http://old/\n//r.example/:_authToken=hush\n_auth=hush\n; registry=no\n"
-	    " registry = \"https://me:hush@r.example/\"\r\n@corp:registry=http://c/ ; "
-	    "note\ncafile=/etc/ca.pem";
-	char path[] = "/tmp/erlmcp-npmrc-XXXXXX";
-	const int fd = mkstemp(path);
+	static const char *const kept[] = {
+	    "npm_config_min_release_age", "NPM_CONFIG_IGNORE_SCRIPTS", "npm_config_@token:registry",
+	    "UV_EXCLUDE_NEWER",           "UV_TLS_CA_STORE",           "UV_KEYRING_PROVIDER"};
+	static const char *const dropped[] = {"npm_config_//r.example/:_password",
+	                                      "npm_config_key",
+	                                      "npm_config_api_key",
+	                                      "UV_INDEX_CORP_USERNAME",
+	                                      "UV_GITHUB_TOKEN",
+	                                      "npm_config_cache",
+	                                      "UV_PYTHON_INSTALL_DIR",
+	                                      "UV_CONFIG_FILE",
+	                                      "UV_ENV_FILE",
+	                                      "npm_config_userconfig",
+	                                      "npm_config_package"};
 
-	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
-	assert_string_equal(inherit("npx a", NULL, "npm_config_userconfig", path),
-	                    "npm_config_cafile=/etc/ca.pem|npm_config_@corp:registry=http://c/"
-	                    "|npm_config_registry=https://r.example/");
-	assert_string_equal(inherit("npx --registry=b a", NULL, "npm_config_userconfig", path),
-	                    "npm_config_cafile=/etc/ca.pem");
-	assert_int_equal(close(fd), 0);
-	assert_int_equal(unlink(path), 0);
+	for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++)
+		assert_string_equal(strchr(inherit("npx a", NULL, kept[i], "7"), '='), "=7");
+	for (size_t i = 0; i < sizeof dropped / sizeof dropped[0]; i++)
+		assert_string_equal(inherit("npx a", NULL, dropped[i], "7"), "");
+}
+
+static void assert_copy(bool is_npmrc, bool keeps_credentials, const char *text,
+                        const char *expected)
+{
+	struct registry_settings settings = {.keeps_credentials = keeps_credentials};
+	struct upstream_config *config = new_config("npx a");
+	AUTO_BUF copy = buf_with_limit(SIZE_MAX);
+
+	config->env[config->n_own_variables++] = strdup("OWN_TOKEN=1");
+	if (is_npmrc)
+		registry_settings_filter_npmrc(&settings, config, text, &copy);
+	else
+		registry_settings_filter_toml(&settings, text, &copy);
+	assert_string_equal(buf_text(&copy), expected);
+	registry_settings_close(&settings);
+	upstream_config_free(config);
+}
+
+TEST(an_npmrc_loses_only_credentials_and_locations)
+{
+	static const char *const cases[][3] = {
+	    /* the line, its copy, and its copy for a download */
+	    {" min-release-age = 7 ; days\r", "min-release-age=\"7\"\n", NULL},
+	    {"always-auth=true", "always-auth=\"true\"\n", NULL},
+	    {"ignore-scripts", "ignore-scripts=\"true\"\n", NULL},
+	    {"allow-scripts[]='a;b'", "allow-scripts[]=\"a;b\"\n", NULL},
+	    {"cafile=~/ca.pem", "cafile=\"/srv/lab/ca.pem\"\n", NULL},
+	    {"@a:registry=http://${MIRROR}/", "@a:registry=\"http://m.example/\"\n", NULL},
+	    {"//r/:_authToken=${OWN_TOKEN}", "//r/:_authToken=\"${OWN_TOKEN}\"\n", NULL},
+	    {"; _authToken=hush\n#_auth=hush\ncache=/a\nprefix=/b\n[other]\nc=hush", "", NULL},
+	    {"//r/:_authToken=${NPM_TOKEN}", "", "//r/:_authToken=\"hush\"\n"},
+	    {"\"_auth\" = hush", "", "_auth=\"hush\"\n"},
+	    {"other=${NPM_TOKEN}", "other=\"${NPM_TOKEN}\"\n", "other=\"hush\"\n"},
+	    {"registry=\"https://me:hush@r/?a=hush\"", "registry=\"https://r/\"\n", NULL},
+	    {"https-proxy=http://me:hush@p:1", "", "https-proxy=\"http://me:hush@p:1\"\n"},
+	    {"a=://,://@", "a=\"://,://\"\n", "a=\"://,://@\"\n"},
+	};
+
+	assert_int_equal(setenv("HOME", "/srv/lab", 1), 0);
+	assert_int_equal(setenv("MIRROR", "m.example", 1), 0);
+	assert_int_equal(setenv("NPM_TOKEN", "hush", 1), 0);
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		assert_copy(true, false, cases[i][0], cases[i][1]);
+		assert_copy(true, true, cases[i][0],
+		            cases[i][2] != NULL ? cases[i][2] : cases[i][1]);
+	}
+}
+
+TEST(so_does_a_uv_toml)
+{
+	assert_copy(false, false,
+	            "# hush\ncache-dir = '/a'\nno-build = true\n"
+	            "find-links = ['http://me:hush@a:1',\"http://me:hu'sh@b/c?hush\"]",
+	            "\n\nno-build = true\nfind-links = ['http://a:1',\"http://b/c\"]\n");
 }

@@ -5,6 +5,7 @@
 #include "lib/base/buf.h"
 #include "testing.h"
 #include "upstream/package/command.h"
+#include "upstream/package/engines.h"
 
 /* expected is "REQUIREMENT|NAME|PROGRAM|OPTIONS|ARGS", or NULL if line is not recognized. */
 static void assert_parsed(const char *line, const char *expected)
@@ -111,4 +112,17 @@ TEST(variables_are_classified)
 	assert_true(package_variable_is_location("HOME=/srv"));
 	assert_true(package_variable_is_location("npm_config_cache"));
 	assert_false(package_variable_is_location("HOMEPAGE=x"));
+}
+
+TEST(nodejs_is_too_old_only_below_every_alternative)
+{
+	assert_true(package_engines_is_too_old("v18.20.4", ">=20"));
+	assert_true(package_engines_is_too_old("v20.9.0", "^20.19.0 || ^22.12.0 || >= v23"));
+	assert_true(package_engines_is_too_old("v18.20.4", "20.x - 22"));
+	assert_false(package_engines_is_too_old("v20.19.0", "^22.12.0||^20.19.0"));
+	assert_false(package_engines_is_too_old("v26.1.0", ">=18 <23"));
+	assert_false(package_engines_is_too_old("v18.20.4", "<20"));
+	assert_false(package_engines_is_too_old("v18.20.4", "*"));
+	assert_false(package_engines_is_too_old("v18.20.4", ">=20 ||"));
+	assert_false(package_engines_is_too_old("unknown", ">=20"));
 }
