@@ -174,7 +174,7 @@ def test_a_download_builds_nothing_from_git(lab):
     rewrite(lab, a=entry(lab, "a"))
     lab.serve()
     wait_until(lambda: lab.log.grep("MCP server a: (1 tool|cannot)"), 120, "the attempt ends")
-    assert lab.log.grep("no-git-builds-with-registry-credentials"), lab.log.text()
+    assert lab.log.grep("a dependency from Git must be built"), lab.log.text()
     assert "prepared" not in dict(lab.registry.requests)
 
 
@@ -248,7 +248,7 @@ def test_changes_and_rollbacks(lab):
         {"name": "a", "version": "3.0.0", "bin": "main.js"},
         {"main.js": b"#!/usr/bin/env node\nrequire('lost')"},
     )
-    lab.settings.update(npm_config_registry=lab.registry.url)
+    lab.settings.update(npm_config_registry=lab.registry.url, npm_config_allow_scripts="a")
     alice = serve(lab, a=entry(lab, "a@1.0.0"))
     node = lab.nodes[0]
     apply("--rules", rules("alice", "bob"))
@@ -258,6 +258,8 @@ def test_changes_and_rollbacks(lab):
     apply("--rules", rules("alice"))
     broken = apply("--servers", servers("a@3.0.0"), code=1)
     assert "run `erlmcp-admin upstreams update a`" in " ".join(broken.split())
+    publish(lab, "a", "4.0.0", scripts={"install": "echo Error: no compiler >&2; exit 3"})
+    assert "no compiler" in " ".join(apply("--servers", servers("a@4.0.0"), code=1).split())
     lab.registry.available = False
     node.restart()
     lab.wait_serving()

@@ -28,7 +28,8 @@ enum {
 	SLOW_INSTALL_MS = 30 * 1000, /* one that takes longer no longer delays others */
 	VERIFY_INTERVAL_MS = 10 * 1000,
 	PRUNE_INTERVAL_MS = 3600 * 1000,
-	OUTPUT_MAX = 1 << 20, /* bytes of a step's stdout */
+	OUTPUT_MAX = 16 << 20,     /* bytes of a step's stdout, which install scripts share */
+	NODEJS_INVALID_OPTION = 9, /* its exit status */
 };
 
 enum package_step {
@@ -314,6 +315,15 @@ static const char *find_refusal(const struct package *package,
 	return result->reason == SUBPROCESS_EXITED ? sandbox_describe_refusal(result->code) : NULL;
 }
 
+/* npx passes on the status of the second npm that recipe.c keeps from starting, but not its
+ * message. */
+static bool needs_git_build(const struct package *package, const struct subprocess_result *result)
+{
+	return package->step == STEP_DOWNLOADING &&
+	       package->recipe.command.manager == PACKAGE_NPM &&
+	       result->reason == SUBPROCESS_EXITED && result->code == NODEJS_INVALID_OPTION;
+}
+
 static void on_step_exit(void *arg, const struct subprocess_result *result)
 {
 	struct package *package = arg;
@@ -337,6 +347,10 @@ static void on_step_exit(void *arg, const struct subprocess_result *result)
 	}
 	if (cgroup_tree_describe_kill(pid, killed, sizeof killed))
 		(void)snprintf(cause, sizeof cause, "%s was %s", step_program(package), killed);
+	else if (needs_git_build(package, result))
+		(void)snprintf(cause, sizeof cause,
+		               "a dependency from Git must be built, which could read this host's "
+		               "registry credentials; set \"install\" to false");
 	else if (refusal != NULL)
 		(void)snprintf(cause, sizeof cause, "%s cannot start: %s", step_program(package),
 		               refusal);

@@ -103,6 +103,8 @@ static json_t *npm_arguments(const char *npx, enum package_run run, const char *
 
 	if (run == PACKAGE_RUN_DOWNLOAD)
 		(void)json_array_extend(list, without_code);
+	else /* npx says nothing about a script that fails */
+		(void)json_array_append_new(list, json_string("--foreground-scripts"));
 	if (run == PACKAGE_RUN_OFFLINE)
 		(void)json_array_append_new(list, json_string("--offline"));
 	return list;

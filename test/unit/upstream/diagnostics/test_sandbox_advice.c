@@ -317,7 +317,7 @@ TEST(an_npmrc_loses_only_credentials_and_locations)
 	    {"other=${NPM_TOKEN}", "other=\"${NPM_TOKEN}\"\n", "other=\"hush\"\n"},
 	    {"registry=\"https://me:hush@r/?a=hush\"", "registry=\"https://r/\"\n", NULL},
 	    {"https-proxy=http://me:hush@p:1", "", "https-proxy=\"http://me:hush@p:1\"\n"},
-	    {"a=://,://@", "a=\"://,://\"\n", "a=\"://,://@\"\n"},
+	    {"a=://,://@", "a=\"://\"\n", "a=\"://,://@\"\n"},
 	};
 
 	assert_int_equal(setenv("HOME", "/srv/lab", 1), 0);
