@@ -166,6 +166,7 @@ class Deployment(Lab):
         self.ports = range(PUBLIC_PORT, PUBLIC_PORT + math.ceil(size.sessions / SESSIONS_PER_PROXY))
         self.upstream_log = Log(self.path("upstream.log"))
         self.upstream, self.proxies, self.keys = None, [], []
+        self.neighbor = None  # the process of deployment_neighbor.py, while it runs
         self.grants_spare_tool = True
 
     def path(self, name):
@@ -318,7 +319,7 @@ class Deployment(Lab):
             "proxies": [proxy.pid for proxy in self.proxies],
             "upstreams": [self.upstream.pid],
             "clients": [os.getpid()],
-        }
+        } | ({"neighbor": [self.neighbor.pid]} if self.neighbor else {})
 
     def logs(self):
         logs = balancers.log(self), self.upstream_log, *(node.log for node in self.nodes)

@@ -1,17 +1,22 @@
 """The company of measure_deployment.py: its costs beside a team's, and events that hit everyone."""
 
+import argparse
 import asyncio
 import collections
+import contextlib
 import dataclasses
 import gc
 import random
 import signal
 import statistics
+import sys
 import uuid
+from collections.abc import Iterator
 
 import balancers
 import deployment_cluster
 import deployment_company_report as report
+import deployment_neighbor
 from conditions import machine, require_alone
 from deployment_clients import ARGUMENTS, TOOLS, Load, Session, for_each
 from deployment_cluster import COMPANY, TEAM, Size, progress
@@ -231,13 +236,24 @@ async def observe(lab, sessions, event, meter):
         meter.sample()
         await asyncio.sleep(POLL_S)
     since, victim = running.result()
-    await asyncio.sleep(max(QUIET_S, since + report.RECOVERY_S + report.WINDOW_S - boottime()))
+    watched_s = (report.CROWDED_RECOVERY_S if lab.neighbor else report.RECOVERY_S) + report.WINDOW_S
+    await asyncio.sleep(max(QUIET_S, since + watched_s - boottime()))
     notifications = 1 if event in (apply, list_changed) else 0
     return since, victim, await settle(sessions, notifications)
 
 
-async def measure_event(lab, load, name):
-    streams = await balance_streams(lab, load.sessions)
+@contextlib.contextmanager
+def busy_neighbor(lab: deployment_cluster.Deployment) -> Iterator[None]:
+    log = lab.path("neighbor.log")
+    with lab.spawn([sys.executable, deployment_neighbor.__file__], log, log) as lab.neighbor:
+        try:
+            yield
+        finally:
+            lab.neighbor.kill()
+    lab.neighbor = None
+
+
+async def measure_event(lab, load, name, streams):
     gc.collect()
     for session in load.sessions:
         session.counts.clear()
@@ -253,6 +269,7 @@ async def measure_event(lab, load, name):
         counts.update(session.counts)
     return {
         "name": name,
+        "crowded": lab.neighbor is not None,
         "at": since,
         "seconds": meter.elapsed_s(),
         "settled": settled,
@@ -272,6 +289,13 @@ async def measure_event(lab, load, name):
         "fenced": len(lab.fenced_since(meter.since)),
         "removed": lab.removals_since(mark),
     }
+
+
+def plan_events(options: argparse.Namespace) -> list[tuple[str, bool]]:
+    """Return the name of each run, and whether it has a busy neighbor. An upgrade happens once."""
+    runs = {name: 1 if name == "upgrade" else options.runs for name in options.events}
+    alone = [(name, False) for name in options.events for _ in range(runs[name])]
+    return alone + [(name, True) for name in options.crowded]
 
 
 async def measure_team(lab, _options):
@@ -294,8 +318,10 @@ async def measure_company(lab, options):
     progress(f"the usual median is {result['usual_ms']:.0f} ms")
     if options.costs:
         result["snapshots"] = await measure_snapshots(lab, load)
-    for name in options.events:
-        result["events"].append(await measure_event(lab, load, name))
+    for name, is_crowded in plan_events(options):
+        streams = await balance_streams(lab, load.sessions)
+        with busy_neighbor(lab) if is_crowded else contextlib.nullcontext():
+            result["events"].append(await measure_event(lab, load, name, streams))
         progress(report.describe_event(result["events"][-1], result["usual_ms"]))
         if options.publish:
             report.require_clean_event(result["events"][-1], machine()["cpus"])

@@ -13,7 +13,8 @@ PARTITION_S = 30
 RECOVERY_S = 10  # the first seconds after an event, which have a median of their own
 WINDOW_S = 10
 MEDIAN_RATIO_MAX = 2
-RUNS_PER_SLOW_START = 5  # one in so many runs of an event may exceed that ratio in RECOVERY_S
+RUNS_PER_SLOW_RUN = 5  # one in so many runs of an event may exceed that ratio
+CROWDED_RECOVERY_S = 60  # from which the ratio applies beside a busy process
 SNAPSHOT_RATIO_MAX = 1.5
 REOPENED_PER_S_MAX = 200  # after a kill or a cut
 SIZES = {
@@ -88,6 +89,12 @@ def recovered_ms(event):
     return max(medians_ms(event["calls"], event["at"] + RECOVERY_S))
 
 
+def back_after_s(event: dict, usual_ms: float) -> int:
+    """Return the time from the event to the end of its last slow WINDOW_S, or 0 if it had none."""
+    medians = enumerate(medians_ms(event["calls"], event["at"]), 1)
+    return WINDOW_S * max((n for n, ms in medians if ms > MEDIAN_RATIO_MAX * usual_ms), default=0)
+
+
 def count_failed(event):
     return sum(call["outcome"] not in ("ok", "unknown") for call in event["calls"])
 
@@ -98,7 +105,24 @@ def count_unknown_elsewhere(event):
     return sum(address not in excused for address in event["unknown_on"])
 
 
-def event_failures(event, usual_ms, may_start_slowly=False):
+def slow_medians(event: dict, usual_ms: float) -> list[str]:
+    if event.get("crowded"):
+        later_ms = max(medians_ms(event["calls"], event["at"] + CROWDED_RECOVERY_S))
+        medians = {f"after the first {CROWDED_RECOVERY_S} s": later_ms}
+    else:
+        medians = {
+            f"in the first {RECOVERY_S} s": first_ms(event),
+            f"after the first {RECOVERY_S} s": recovered_ms(event),
+        }
+    return [
+        f"the median {period} was {ms / usual_ms:.1f} times the usual one "
+        f"(at most {MEDIAN_RATIO_MAX})"
+        for period, ms in medians.items()
+        if ms > MEDIAN_RATIO_MAX * usual_ms
+    ]
+
+
+def event_failures(event, usual_ms, may_be_slow=False):
     counts = {
         "calls failed": count_failed(event),
         "calls ran twice": event["ran_twice"],
@@ -110,23 +134,22 @@ def event_failures(event, usual_ms, may_start_slowly=False):
             f"{number(event['reopened_per_s'])} streams were reopened in one second "
             f"(at most {REOPENED_PER_S_MAX})"
         )
-    medians = {} if may_start_slowly else {"in the first": first_ms(event)}
-    medians["after the first"] = recovered_ms(event)
-    for period, ms in medians.items():
-        if ms > MEDIAN_RATIO_MAX * usual_ms:
-            found.append(
-                f"the median {period} {RECOVERY_S} s was {ms / usual_ms:.1f} times the usual one "
-                f"(at most {MEDIAN_RATIO_MAX})"
-            )
+    if not may_be_slow:
+        found += slow_medians(event, usual_ms)
     if not event["settled"]:
         found.append("some sessions were not told, or did not come to rest")
     return found
 
 
-def has_few_slow_starts(result: dict, name: str) -> bool:
-    runs = [event for event in result["events"] if event["name"] == name]
-    slow = sum(first_ms(event) > MEDIAN_RATIO_MAX * result["usual_ms"] for event in runs)
-    return slow <= len(runs) // RUNS_PER_SLOW_START
+def event_title(event: dict) -> str:
+    return EVENTS[event["name"]] + (" beside a busy process" if event.get("crowded") else "")
+
+
+def is_excused(result: dict, event: dict) -> bool:
+    """Return whether so few runs of this event were slow that their medians do not count."""
+    runs = [run for run in result["events"] if event_title(run) == event_title(event)]
+    slow = sum(bool(slow_medians(run, result["usual_ms"])) for run in runs)
+    return not event.get("crowded") and slow <= len(runs) // RUNS_PER_SLOW_RUN
 
 
 def snapshot_ratio(result: dict) -> float:
@@ -136,11 +159,9 @@ def snapshot_ratio(result: dict) -> float:
 def failures(result):
     """Return a line for each requirement that the run did not meet."""
     found = [
-        f"{EVENTS[event['name']]}: {text}"
+        f"{event_title(event)}: {text}"
         for event in result["events"]
-        for text in event_failures(
-            event, result["usual_ms"], has_few_slow_starts(result, event["name"])
-        )
+        for text in event_failures(event, result["usual_ms"], is_excused(result, event))
     ]
     if "snapshots" in result and snapshot_ratio(result) > SNAPSHOT_RATIO_MAX:
         found.append(
@@ -163,7 +184,8 @@ def describe_event(event, usual_ms):
         "errors": collections.Counter(
             call["detail"].partition(" (request ID")[0] for call in calls if call["detail"]
         ).most_common(5),
-        f"median of each {WINDOW_S} s": [round(ms) for ms in medians_ms(calls, calls[0]["due"])],
+        f"median of each {WINDOW_S} s": [round(ms) for ms in medians_ms(calls, event["at"])],
+        "back within the target after, s": back_after_s(event, usual_ms),
         "unknown outcomes by node": dict(collections.Counter(event["unknown_on"])),
         **{
             name: event[name]
@@ -182,7 +204,7 @@ def describe_event(event, usual_ms):
     }
     verdict = "; ".join(event_failures(event, usual_ms)) or "passed"
     lines = [f"{name}: {value}" for name, value in details.items() if value]
-    return "\n          ".join([f"{event['name']}: {verdict}", *lines])
+    return "\n          ".join([f"{event_title(event)}: {verdict}", *lines])
 
 
 def cost_lines(result):
@@ -216,17 +238,29 @@ def outcome_columns(event):
 
 
 def usage_columns(event):
+    kinds = [kind for kind in event["processors"] if kind != "neighbor"]
     return {
         "Observed for, s": number(event["seconds"]),
-        **{kind.capitalize(): number(used, 2) for kind, used in event["processors"].items()},
+        **{kind.capitalize(): number(event["processors"][kind], 2) for kind in kinds},
         "Node, MiB": number(event["footprint"]["nodes"]["mib"]),
         "Proxy, MiB": number(event["footprint"]["proxies"]["mib"]),
     }
 
 
 def event_table(events, columns):
-    rows = [[EVENTS[event["name"]], *columns(event).values()] for event in events]
+    rows = [[event_title(event), *columns(event).values()] for event in events]
     return table(["Event", *columns(events[0])], rows)
+
+
+def recovery_lines(result: dict) -> list[str]:
+    times = collections.defaultdict(list)
+    for event in result["events"]:
+        times[event_title(event)].append(back_after_s(event, result["usual_ms"]))
+    rows = [
+        [title, f"{runs.count(0)} of {len(runs)}", number(max(runs))]
+        for title, runs in times.items()
+    ]
+    return table(["Event", f"Runs without a slow {WINDOW_S} s", "Median back after, s"], rows)
 
 
 def event_lines(result):
@@ -242,6 +276,7 @@ def event_lines(result):
             f"the first {RECOVERY_S} s from the event, and that of the worst {WINDOW_S} s after those."
         ),
         *event_table(events, outcome_columns),
+        *recovery_lines(result),
         *error_lines(call for event in events for call in event["calls"]),
         *paragraph(
             "The next table shows how many processors each kind of process used on average, and "
@@ -281,7 +316,7 @@ def require_size(has_costs, event_names):
 
 
 def require_clean_event(event, cpus):
-    conditions.require_alone(f'"{EVENTS[event["name"]]}"', event["processors"], cpus)
+    conditions.require_alone(f'"{event_title(event)}"', event["processors"], cpus)
 
 
 def publish(result, page):

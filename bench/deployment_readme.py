@@ -27,7 +27,9 @@ def latency_sentence(team):
 def failover_row(team, company, failover):
     fault, name = FAILOVERS[failover]
     trials = [trial for trial in team["trials"] if trial["fault"] == fault]
-    events = [event for event in company["events"] if event["name"] == name]
+    events = [
+        event for event in company["events"] if event["name"] == name and not event.get("crowded")
+    ]
     medians = [
         median_ms(call for run in runs for call in first_calls(run)) for runs in (trials, events)
     ]

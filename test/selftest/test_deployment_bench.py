@@ -417,6 +417,29 @@ def test_one_in_five_runs_may_start_slowly(slow, quick, failures):
     assert len(deployment_company_report.failures({"events": runs, "usual_ms": 150})) == failures
 
 
+@pytest.mark.parametrize("slow, quick, failures", [(1, 4, 0), (1, 3, 1), (2, 3, 2)])
+def test_one_in_five_runs_may_be_slow_later(slow, quick, failures):
+    """so must the median of every later ten seconds"""
+    run = company_result()["events"][0]
+    runs = [run | {"calls": minute_of_calls(slow=range(20, 40))}] * slow + [run] * quick
+    assert len(deployment_company_report.failures({"events": runs, "usual_ms": 150})) == failures
+
+
+@pytest.mark.parametrize("slow_s, failures", [(60, 0), (70, 1)])
+def test_beside_a_busy_process(slow_s, failures):
+    """beside a busy process, the median must be back after a minute in every run"""
+    run = company_result()["events"][0] | {"crowded": True}
+
+    def recover_after(seconds):
+        times = [450] * seconds + [150] * (80 - seconds)
+        made = [{"due": due, "ms": ms, "outcome": "ok"} for due, ms in enumerate(times)]
+        return run | {"calls": made}
+
+    result = {"events": [recover_after(slow_s), *[recover_after(0)] * 4], "usual_ms": 150}
+    assert len(deployment_company_report.failures(result)) == failures
+    assert f"| 4 of 5 | {slow_s} |" in "\n".join(deployment_company_report.recovery_lines(result))
+
+
 def test_targets_of_snapshots_and_costs():
     """slow calls during a snapshot, and a costly call or idle node, each miss a target"""
     result = company_result() | {"events": [], "snapshots": {"calls": calls(240)}}
