@@ -211,3 +211,9 @@ def test_mixed_cluster(owner):
         assert not any(is_notified(alice, node) for node in 2 * lab.nodes)
         time.sleep(1)
         assert len(list(logged_documents(lab.nodes[0]))) == before
+        # The previous release would serve this client's lists without recording that.
+        forgetful = team.User(lab.nodes[1], alice.name, alice.key).initialize("2025-06-18")
+        for node in lab.nodes:
+            forgetful.last_id = None
+            assert "result" in forgetful.request("tools/list")
+            assert is_notified(forgetful, node)

@@ -1,12 +1,10 @@
-/* A client that reconnects with an event ID is notified if its lists may have changed since that
- * event. Without one, a client of 2025-06-18 or earlier is always notified, because it may be
- * reconnecting, and a client of 2025-11-25 if a revision is newer than its session. */
 #include "gateway/catalog/list_version.h"
 
 #include <float.h>
 #include <stdlib.h>
 
 #include "gateway/access/access.h"
+#include "gateway/catalog/changes.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/state.h"
 #include "lib/base/text.h"
@@ -43,6 +41,15 @@ uint32_t list_version_digest(const struct gateway *gw, const struct caller *call
 	free(view.sources);
 	value = json_pack("{s:I}", "lists", (json_int_t)sum);
 	return (uint32_t)gateway_json_digest(gw, value);
+}
+
+bool list_version_covers_instances(const struct gateway *gw, struct list_version version,
+                                   const struct session_id *session, uint64_t principal)
+{
+	return version.position <= catalog_changes_position(gw) &&
+	       !catalog_changes_may_affect(gw, version.position,
+	                                   catalog_change_recipient(session->bytes)) &&
+	       !catalog_changes_may_affect(gw, version.position, (json_int_t)principal);
 }
 
 double list_version_encode(struct list_version version)

@@ -1,6 +1,6 @@
 /* Describes a client's lists with one number, so that any node can tell whether they may have
- * changed. The client keeps the number in its latest event ID, and the cluster stores nothing. HTTP
- * thread only.
+ * changed. The client keeps the number in its latest event ID. For one that does not send that
+ * back, see transport/seen_lists.h. HTTP thread only.
  *
  * When a node fails, thousands of clients resume their streams elsewhere. Telling all of them to
  * list again would overload the other nodes, and telling none would lose changes. The version has
@@ -11,9 +11,9 @@
  * - A position in the cluster's change stream, which announces changes to the lists of a session's
  *   or user's own instances. A node assumes a change wherever it has not seen that stream.
  *
- * The version only decides on notifications; access is checked on every request. Storing it in the
- * session would take a commit for each session. A revision number would miss a server that changes
- * its own tools, and hashing the lists would cost almost as much as sending them. */
+ * The version only decides on notifications; access is checked on every request. A revision number
+ * would miss a server that changes its own tools, and hashing the lists would cost almost as much
+ * as sending them. */
 #ifndef GATEWAY_CATALOG_LIST_VERSION_H
 #define GATEWAY_CATALOG_LIST_VERSION_H
 
@@ -21,6 +21,7 @@
 
 struct caller;
 struct gateway;
+struct session_id;
 
 /* What a client has been notified of. */
 struct list_version {
@@ -33,6 +34,11 @@ struct list_version {
  * number of tools. */
 uint32_t list_version_digest(const struct gateway *gw, const struct caller *caller,
                              const char *endpoint);
+
+/* Return whether no change of the lists of the session's or the principal's own instances can
+ * have been announced since a version. principal is a gateway_principal_digest(). */
+bool list_version_covers_instances(const struct gateway *gw, struct list_version version,
+                                   const struct session_id *session, uint64_t principal);
 
 /* Return the version as sse_event_id.progress, which older releases accept and ignore. */
 double list_version_encode(struct list_version version);

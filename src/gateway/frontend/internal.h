@@ -110,6 +110,7 @@ struct frontend {
 	uint64_t last_request_id;
 	uint64_t applied_index;   /* see frontend_applied_index() */
 	uint32_t state_version;   /* see frontend_state_version() */
+	uint64_t cluster_id;      /* see frontend_cluster_id() */
 	struct histogram latency; /* of MCP requests */
 	struct frontend_stats stats;
 	struct frontend_stats reported_stats; /* the values last sent to the node */

@@ -1,6 +1,8 @@
 /* --- Standalone session stream --------------------------------------------------------------- */
 #include "gateway/transport/get.h"
 
+#include <limits.h>
+
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
@@ -11,6 +13,7 @@
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "gateway/transport/seen_lists.h"
 #include "gateway/transport/subscriber.h"
 
 /* Return the delay before a client tries again to open a stream that this node cannot serve. */
@@ -75,19 +78,18 @@ static void on_stream_gap(struct replica_request *follow, uint64_t after)
 	frontend_read_events(response->gateway->frontend, follow, &listener->cursor);
 }
 
-/* Nodes announce changes only on open streams. A client without priming events may have received no
- * event ID, and then reconnects just as it connects for the first time. */
-static bool may_have_missed_change(const struct change_listener *listener,
-                                   struct ipc_session stored)
+/* Nodes announce changes only on open streams. Returns a bit (1 << kind) for each list that may
+ * have changed without the client's knowledge. */
+static unsigned find_missed_changes(const struct change_listener *listener,
+                                    struct ipc_session stored)
 {
 	const struct mcp_request *request = listener->response->request;
 
 	if (request->last_event.progress > GET_NOT_RESUMED)
-		return !change_listener_is_current(listener, &request->last_event);
+		return change_listener_is_current(listener, &request->last_event) ? 0 : UINT_MAX;
 	if (request->legacy_sse) /* this request has created the session */
-		return false;
-	return !mcp_supports_priming(request->session.version) ||
-	       revision_replaced_index(request->gateway) >= stored.epoch_index;
+		return 0;
+	return seen_lists_on_stream(request, stored);
 }
 
 /* A session has one such stream on a node. The client has disconnected from the previous one, or no
@@ -105,8 +107,7 @@ static void open_session_stream(struct response *response, struct ipc_session st
 	listener = change_listener_open(response, NULL);
 	listener->cursor.stream = MCP_STREAM_SESSION;
 	listener->cursor.after = request->last_event.number;
-	if (may_have_missed_change(listener, stored))
-		change_listener_invalidate_lists(listener);
+	change_listener_invalidate_lists(listener, find_missed_changes(listener, stored));
 	position = change_listener_event_id(listener);
 	if (request->legacy_sse)
 		legacy_sse_send_endpoint(response, &position);

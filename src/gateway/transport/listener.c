@@ -366,15 +366,13 @@ bool change_listener_is_current(const struct change_listener *listener,
                                 const struct sse_event_id *last_event)
 {
 	const struct gateway *gw = listener->gateway;
-	const json_int_t session = catalog_change_recipient(listener->cursor.session.bytes);
-	const json_int_t principal = (json_int_t)listener->response->principal;
 	struct list_version seen;
 
 	if (!list_version_decode(last_event->progress, catalog_changes_position(gw), &seen))
 		return false;
 	return seen.digest == listener->version.digest &&
-	       !catalog_changes_may_affect(gw, seen.position, session) &&
-	       !catalog_changes_may_affect(gw, seen.position, principal);
+	       list_version_covers_instances(gw, seen, &listener->cursor.session,
+	                                     listener->response->principal);
 }
 
 /* Only the last notification has the new version, in case the connection breaks before it. */
@@ -410,9 +408,14 @@ static void queue_notification(struct change_listener *listener, unsigned change
 	listener->needs_review = false;
 }
 
-void change_listener_invalidate_lists(struct change_listener *listener)
+void change_listener_invalidate_lists(struct change_listener *listener, unsigned kinds)
 {
-	queue_notification(listener, ALL_LISTS);
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		const char *list = catalog_kind_name(catalog_notified_kind(kind));
+
+		if ((kinds & 1U << kind) != 0)
+			queue_notification(listener, list_bit(list));
+	}
 }
 
 void listeners_send_pending(struct gateway *gw)

@@ -89,8 +89,9 @@ bool change_listener_is_current(const struct change_listener *listener,
 void change_listener_invalidate_resources(struct change_listener *listener,
                                           struct ipc_session session);
 
-/* Queue notifications that the client's tools, prompts and resources may have changed. */
-void change_listener_invalidate_lists(struct change_listener *listener);
+/* Queue notifications that lists may have changed. kinds has a bit (1 << enum catalog_kind) for
+ * each of them, and may be 0. */
+void change_listener_invalidate_lists(struct change_listener *listener, unsigned kinds);
 
 /* Send as many queued notifications as the current tick still allows. */
 void listeners_send_pending(struct gateway *gw);

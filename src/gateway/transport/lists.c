@@ -11,6 +11,7 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
+#include "gateway/transport/seen_lists.h"
 #include "lib/base/json_text.h"
 #include "mcp/capabilities.h"
 #include "upstream/catalog/catalog.h"
@@ -100,6 +101,8 @@ void lists_send(struct response *response, enum catalog_kind kind)
 		           is_private ? "private" : "public");
 	}
 	buf_u8(&result, '}');
+	if (st == ST_OK && has_session)
+		seen_lists_on_list(response->request, kind, cursor == NULL);
 	if (st == ST_OK)
 		gateway_send_response(response, buf_view(&result));
 	else if (st == ST_NOT_FOUND)

@@ -248,6 +248,7 @@ struct mcp_request {
 	 */
 	struct mcp_session session;
 	struct sse_event_id last_event; /* GET: the last event that the client received */
+	uint64_t changes_position;      /* catalog_changes_position() before its reads */
 	uint64_t binding;               /* sessionless: digest of the request and its caller */
 
 	/* Set by PHASE_RESOLVE. entry holds a reference, and is resolved again after every wait. */

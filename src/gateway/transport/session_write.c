@@ -19,6 +19,7 @@
 #include "gateway/transport/handshake.h"
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
+#include "gateway/transport/seen_lists.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 
@@ -31,6 +32,8 @@ struct session_write {
 	bool is_delete;    /* send 200: the official clients treat 202 as a failure */
 	json_t *id;        /* JSON-RPC request ID; owned; NULL if not a request */
 	struct buf result; /* serialized JSON-RPC result */
+
+	enum mcp_version version; /* of a new session */
 
 	/* A deletion first reads the session. */
 	struct replica_request read;
@@ -72,6 +75,7 @@ static void send_success(struct session_write *w)
 		    w->gateway, request_endpoint_name(w->request), &w->call.id);
 
 		session_id_format(&visible, session);
+		seen_lists_on_initialize(w->request, &w->call.id, w->version);
 	}
 	rpc_put_result(&text, w->id, buf_view(&w->result));
 	request_send_buf(w->request, 200, w->is_create ? fields : NULL, &text);
@@ -185,6 +189,7 @@ static void create_session(struct session_write *w, const struct rpc_message *me
 	AUTO_BUF capabilities = buf_with_limit(SIZE_MAX);
 	AUTO_BUF info = buf_with_limit(SIZE_MAX);
 
+	w->version = version;
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
 	json_decref(result);
