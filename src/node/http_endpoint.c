@@ -115,6 +115,11 @@ static bool report_listen_failure(struct node *n, enum status st)
 	return tolerated;
 }
 
+static int64_t read_idle_us(void *)
+{
+	return host_idle_us("");
+}
+
 static bool open_http(struct node *n)
 {
 	const struct frontend_ops ops = {.arg = n,
@@ -122,7 +127,8 @@ static bool open_http(struct node *n)
 	                                 .render_fallback_page = node_render_fallback_page,
 	                                 .now_us = node_now_us,
 	                                 .wall_ms = node_wall_ms,
-	                                 .random = node_random};
+	                                 .random = node_random,
+	                                 .idle_us = read_idle_us};
 	const struct memory_budgets budgets = memory_budgets_derive(n->config, host_memory_limit());
 	struct frontend_config config = {
 	    .http = {.interface = n->config->http_interface,

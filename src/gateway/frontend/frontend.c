@@ -260,6 +260,8 @@ static void watch_queues(struct frontend *f)
 	const int64_t delay_us = http_server_queue_delay_us(f->http) + frontend_message_delay_us(f);
 	const bool queuing = queue_watch_sample(&f->queue_watch, frontend_now_us(f), delay_us);
 
+	if (f->ops.idle_us != NULL && queue_watch_needs_idle_time(&f->queue_watch))
+		queue_watch_sample_idle(&f->queue_watch, f->ops.idle_us(f->ops.arg));
 	frontend_set_alarm(f, ALARM_QUEUING, queuing ? detail : NULL);
 }
 
@@ -583,6 +585,7 @@ void frontend_set_buffer_group(struct frontend *f, uint64_t connection, uint8_t 
 
 void frontend_record_latency(struct frontend *f, int64_t duration_us)
 {
+	f->queue_watch.served_us = frontend_now_us(f);
 	histogram_add(&f->latency, duration_us);
 	memcpy(f->stats.latency_buckets, f->latency.counts, sizeof f->stats.latency_buckets);
 }

@@ -250,6 +250,20 @@ static void read_task_limit(struct host_limits *limits)
 }
 
 /* /proc/loadavg starts with three averages of two numbers each. */
+int64_t host_idle_us(const char *root)
+{
+	FILE *file = open_in(root, "proc/uptime");
+	char line[LINE_BYTES];
+	const char *idle = NULL;
+
+	if (file == NULL)
+		return 0;
+	if (fgets(line, sizeof line, file) != NULL)
+		idle = strchr(line, ' ');
+	(void)fclose(file);
+	return idle == NULL ? 0 : (int64_t)(strtod(idle, NULL) * 1e6);
+}
+
 struct host_load host_load_read(const char *root)
 {
 	return (struct host_load){.tasks = read_field(root, "proc/loadavg", "", 7, 0),

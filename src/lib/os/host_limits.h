@@ -48,6 +48,10 @@ struct host_load {
 /* Return the current load. root is as for host_limits_read(). */
 struct host_load host_load_read(const char *root);
 
+/* Return for how many microseconds the host's processors have been idle in total since it started,
+ * or 0 if that is unknown. root is as for host_limits_read(). */
+int64_t host_idle_us(const char *root);
+
 /* Return the static name of a host-wide sysctl whose limit is reached or almost reached, or NULL.
  * root is as for host_limits_read(). */
 const char *host_exhausted_limit(const char *root);

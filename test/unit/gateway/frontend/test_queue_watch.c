@@ -37,3 +37,31 @@ TEST(bursts_and_pauses_raise_no_alarm)
 		assert_false(sample_ticks(&watch, 25, 0));
 	}
 }
+
+/* Return in how many of 100 ticks the node is busy, if the host is idle for idle_us of each. */
+static unsigned count_busy_ticks(int64_t booted_idle_us, int64_t idle_us, bool has_requests)
+{
+	struct queue_watch watch = {0};
+	unsigned busy = 0;
+
+	for (int64_t tick = -10; tick < 100; tick++) {
+		assert_false(sample_ticks(&watch, 1, 0));
+		if (has_requests)
+			watch.served_us = watch.sampled_us;
+		if (queue_watch_needs_idle_time(&watch))
+			queue_watch_sample_idle(&watch, booted_idle_us + tick * idle_us);
+		busy += tick >= 0 && watch.sampled_us < watch.busy_until_us;
+	}
+	return busy;
+}
+
+TEST(other_work_yields_to_requests_on_saturated_processors)
+{
+	const int64_t booted_idle_us = 60000000;
+
+	assert_int_equal(count_busy_ticks(booted_idle_us, 0, true), 80);
+	assert_int_equal(count_busy_ticks(booted_idle_us, TICK_US / 5, true), 80);
+	assert_int_equal(count_busy_ticks(booted_idle_us, TICK_US / 3, true), 0);
+	assert_int_equal(count_busy_ticks(booted_idle_us, 0, false), 0);
+	assert_int_equal(count_busy_ticks(0, 0, true), 0);
+}
