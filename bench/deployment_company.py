@@ -236,7 +236,9 @@ async def observe(lab, sessions, event, meter):
         meter.sample()
         await asyncio.sleep(POLL_S)
     since, victim = running.result()
-    watched_s = (report.CROWDED_RECOVERY_S if lab.neighbor else report.RECOVERY_S) + report.WINDOW_S
+    # A node that has returned is still catching up when the clients are quiet.
+    recovery_s = report.CROWDED_RECOVERY_S if lab.neighbor or victim else report.RECOVERY_S
+    watched_s = recovery_s + report.WINDOW_S
     await asyncio.sleep(max(QUIET_S, since + watched_s - boottime()))
     notifications = 1 if event in (apply, list_changed) else 0
     return since, victim, await settle(sessions, notifications)
