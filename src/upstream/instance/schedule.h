@@ -21,8 +21,8 @@ struct upstream_set;
 /* Work that can wait for a turn. Each value is its relative cost. */
 enum chore {
 	CHORE_NONE = 0,
-	CHORE_RECONNECT = 1,   /* open the GET stream again */
 	CHORE_STOP = 2,        /* end an HTTP session that is outdated or unused */
+	CHORE_RECONNECT = 4,   /* open the GET stream again, usually with a TLS handshake */
 	CHORE_REFRESH = 4,     /* fetch lists again */
 	CHORE_RESUBSCRIBE = 4, /* send lost subscriptions again */
 	CHORE_RESUME = 4,      /* continue an inherited HTTP session, which fetches its lists */

@@ -434,7 +434,8 @@ TEST(streams_are_opened_in_turns)
 		                 ST_OK);
 		schedule_wake(inst);
 	}
-	for (unsigned expected = 0; expected <= HERD; expected += CHORE_COST_PER_TICK) {
+	for (unsigned expected = 0; expected <= HERD;
+	     expected += CHORE_COST_PER_TICK / CHORE_RECONNECT) {
 		unsigned opened = 0;
 
 		QUEUE_EACH (struct instance, inst, &f.popular->instances, link)
