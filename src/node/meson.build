@@ -7,7 +7,7 @@ node_src = files(
   'metrics/host_stats.c', 'metrics/metrics_gather.c', 'metrics/node_metrics.c',
   'recorder/keepers.c', 'recorder/peer_states.c', 'recorder/recent_lines.c', 'recorder/recorder.c',
   'status/explain.c', 'status/explain_json.c', 'status/live_json.c', 'status/node_limits.c',
-  'status/report.c', 'status/service_view.c', 'status/status.c', 'status/status_json.c',
+  'status/report.c', 'status/peer_events.c', 'status/service_view.c', 'status/status.c', 'status/status_json.c',
   'status/sync_json.c', 'status/timing_advice.c', 'status/upstreams_json.c',
   'watch/commit_watch.c', 'watch/data_watch.c', 'watch/http_watch.c', 'watch/kernel_watch.c',
   'watch/link_watch.c',

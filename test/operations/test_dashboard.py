@@ -264,8 +264,8 @@ def test_service():
         merged = browser.run(
             """
             const down = (name, ms) => ({word: "upstream_down", text: `upstream down: ${name}: exited after ${ms} ms`});
-            const alarms = [down("a1", 8), down("a1", 8181), down("a2", 8)];
-            return activeAlarms({alarms, members: [{self: true, name: view.status.node}]}).map((a) => a.at.length);"""
+            const members = [{self: true, name: "n1"}, {heard: true, name: "n2", report: {alarms: [down("a1", 8181)]}}];
+            return activeAlarms({alarms: [down("a1", 8), down("a2", 8)], members}).map((a) => a.at.length);"""
         )
         assert merged == [2, 1]
         title, link = browser.run(
@@ -624,8 +624,6 @@ def test_failing_upstreams():
         check_selection_survives(lab, browser)
 
         browser.await_text("upstream calls failing", "#hour")
-        assert "`" not in browser.text("#hour")
-        assert browser.text("#hour code").startswith("erlmcp-admin logs")
         check(browser, "dark", "light")
         save_screenshot(browser, "three-failing")
         browser.size(**PHONE)
@@ -657,8 +655,7 @@ RECORD_BANNERS = """
 # Returns the classes of the bars that cover a time, in the order of the lanes.
 BARS_AT = """
     const chart = document.querySelector('.lanes');
-    const from = Math.min(view.events[0].at, view.status.wall_ms - 10e3);
-    const timeline = {from, to: view.status.wall_ms, nodes: view.status.members.map((m) => m.name)};
+    const timeline = lastHour();
     drawHour();
     const x = new Canvas(timeline, chart.width.baseVal.value).x(arguments[0]);
     const covers = (bar) => bar.x.baseVal.value <= x && x < bar.x.baseVal.value + bar.width.baseVal.value;
@@ -699,7 +696,7 @@ def test_outage(last_to_die):
             lab.start()
             headline(browser, "All 3 nodes are serving")
             assert browser.run(BARS_AT, down_ms) == ["unknown"] * 3
-            browser.await_text("unknown (this node has no record)", "#hour")
+            browser.await_text("unknown (no record)", "#hour")
             browser.await_text("calls from before a node's start are not counted", "#service")
             later = "view.status.uptime_ms = 3e5; return hasStartedRecently(view.status.members.find((m) => m.self))"
             assert not browser.run(later)

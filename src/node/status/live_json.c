@@ -64,7 +64,8 @@ static json_t *encode_service(struct node *n, const struct cluster_status *clust
 	                 json_text(config_get_text(n->config, "account_url")), "public_url",
 	                 json_text(config_get_text(n->config, "oauth_resource")), "sessions",
 	                 (json_int_t)store_client_session_count(state_store(n->state)), "nodes",
-	                 service_view_poll(n, cluster), "revision", revisions_describe_in_force());
+	                 service_view_poll(n, cluster, true), "revision",
+	                 revisions_describe_in_force());
 }
 
 /* Return the runbook section that applies to the node's current state. */

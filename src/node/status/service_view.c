@@ -11,9 +11,11 @@
 #include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "node/node_internal.h"
+#include "node/status/peer_events.h"
 
 enum {
-	REFRESH_US = 1900000, /* on every second update of the page */
+	REFRESH_US = 1900000,        /* on every second update of the page */
+	EVENTS_REFRESH_US = 5000000, /* the member reads its files for this */
 	QUERY_TIMEOUT_MS = 3000,
 	RESPONSE_BYTES_MAX = 1 << 20,
 	ARGUMENTS_BYTES_MAX = 1 << 16,
@@ -32,6 +34,9 @@ struct member_view {
 	unsigned pending;         /* queries in progress */
 	bool failed;              /* a query of the latest refresh has failed */
 	char error[128];          /* why; cleared when a refresh succeeds */
+	struct peer_events events;
+	int64_t events_queried_us; /* start of the latest query for them, or 0 */
+	bool awaits_events;
 };
 
 struct service_view {
@@ -42,6 +47,7 @@ static void reset_member(struct member_view *m)
 {
 	json_decref(m->upstreams);
 	json_decref(m->failures);
+	json_decref(m->events.list);
 	memset(m, 0, sizeof *m);
 }
 
@@ -110,18 +116,34 @@ static void finish_query(struct member_view *m, json_t **field, json_t *value, c
 	}
 }
 
-/* Parse the text in a result of the form {ok, Text}. Returns NULL for any other result. */
-static json_t *parse_result(const struct term *result, json_t *(*parse)(struct bytes_view text))
+/* Return the text in a result of the form {ok, Text}, or an empty one for any other result. */
+static struct bytes_view result_text(const struct term *result)
 {
 	struct term_bytes text;
 
 	if (result == NULL || term_type(result) != TERM_TUPLE || term_tuple_size(result) != 2 ||
 	    !term_is_atom(term_element(result, 0), "ok") ||
 	    term_type(term_element(result, 1)) != TERM_BINARY)
-		return NULL;
+		return (struct bytes_view){NULL, 0};
 	text = term_binary_bytes(term_element(result, 1));
-	return text.len > RESPONSE_BYTES_MAX ? NULL
-	                                     : parse((struct bytes_view){text.base, text.len});
+	return (struct bytes_view){text.base, text.len};
+}
+
+/* Returns NULL unless the result has a text of acceptable size. */
+static json_t *parse_result(const struct term *result, json_t *(*parse)(struct bytes_view text))
+{
+	const struct bytes_view text = result_text(result);
+
+	return text.len == 0 || text.len > RESPONSE_BYTES_MAX ? NULL : parse(text);
+}
+
+static void on_events(void *arg, const struct term *result, const char *reason)
+{
+	struct member_view *m = arg;
+
+	(void)reason;
+	m->awaits_events = false;
+	peer_events_add(&m->events, result_text(result));
 }
 
 static void on_upstreams(void *arg, const struct term *result, const char *reason)
@@ -179,6 +201,21 @@ static void refresh_if_due(struct node *n, struct member_view *m, bool self, int
 		query_peer(n, m);
 }
 
+static void refresh_events_if_due(struct node *n, struct member_view *m, int64_t now_us)
+{
+	AUTO_ARENA a = arena_with_limit(ARGUMENTS_BYTES_MAX);
+	const struct term *since;
+
+	if (m->awaits_events ||
+	    (m->events_queried_us != 0 && now_us - m->events_queried_us < EVENTS_REFRESH_US))
+		return;
+	m->events_queried_us = now_us;
+	m->awaits_events = true;
+	since = term_int(&a, m->events.until_ms);
+	net_rpc(n->net, m->name, "erlmcp_flight_recorder", "read", term_list(&a, &since, 1),
+	        QUERY_TIMEOUT_MS, on_events, m);
+}
+
 static bool is_listed(const struct cluster_status *cluster, const char *name)
 {
 	for (size_t i = 0; i < cluster->n_members; i++) {
@@ -200,7 +237,8 @@ static struct member_view *find_member(struct service_view *view,
 
 		if (strcmp(m->name, name) == 0)
 			return m;
-		if (unused == NULL && m->pending == 0 && !is_listed(cluster, m->name))
+		if (unused == NULL && m->pending == 0 && !m->awaits_events &&
+		    !is_listed(cluster, m->name))
 			unused = m;
 	}
 	if (unused != NULL) {
@@ -212,16 +250,18 @@ static struct member_view *find_member(struct service_view *view,
 
 static json_t *member_json(const struct member_view *m, int64_t now_us)
 {
-	return json_pack("{s:o, s:o, s:o, s:O?, s:O?}", "name", json_text(m->name), "age_ms",
-	                 m->updated_us == 0 ? json_null()
-	                                    : json_integer((now_us - m->updated_us) / 1000),
-	                 "error", json_text_or_null(m->error), "upstreams", m->upstreams,
-	                 "failures", m->failures);
+	return json_pack(
+	    "{s:o, s:o, s:o, s:O?, s:O?, s:O?, s:I}", "name", json_text(m->name), "age_ms",
+	    m->updated_us == 0 ? json_null() : json_integer((now_us - m->updated_us) / 1000),
+	    "error", json_text_or_null(m->error), "upstreams", m->upstreams, "failures",
+	    m->failures, "events", m->events.list, "events_until_ms",
+	    (json_int_t)m->events.until_ms);
 }
 
-json_t *service_view_poll(struct node *n, const struct cluster_status *cluster)
+json_t *service_view_poll(struct node *n, const struct cluster_status *cluster, bool with_events)
 {
 	const int64_t now_us = node_now_us(NULL);
+	const bool may_query = n->running && !n->closed;
 	json_t *list;
 
 	if (n->service_view == NULL)
@@ -233,8 +273,10 @@ json_t *service_view_poll(struct node *n, const struct cluster_status *cluster)
 
 		if (m == NULL)
 			continue;
-		if (n->running && !n->closed && (status->self || status->reachable))
+		if (may_query && (status->self || status->reachable))
 			refresh_if_due(n, m, status->self, now_us);
+		if (may_query && with_events && !status->self && status->reachable)
+			refresh_events_if_due(n, m, now_us);
 		(void)json_array_append_new(list, member_json(m, now_us));
 	}
 	return list;

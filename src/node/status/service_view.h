@@ -21,9 +21,11 @@ struct service_view;
  *   upstreams  as in upstreams_json()
  *   failures   audit records of its latest failed calls, without arguments or client addresses.
  *              One element has only "before_ms": earlier failures may be missing.
+ *   events     of another member's flight recorder (peer_events.h), or null; they are refreshed
+ * only if with_events is true events_until_ms  up to when they are known, by its clock
  *
  * Allocates n->service_view on first use. */
-json_t *service_view_poll(struct node *n, const struct cluster_status *cluster);
+json_t *service_view_poll(struct node *n, const struct cluster_status *cluster, bool with_events);
 
 /* Free the collected data, after net_close() has ended the pending queries. Accepts NULL. */
 void service_view_free(struct service_view *view);

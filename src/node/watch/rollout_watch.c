@@ -206,7 +206,7 @@ static void check_upstreams(struct node *n, int64_t now_us)
 		watch->began_us = now_us;
 	}
 	if (watch->state != ROLLOUT_PASSED) /* usually, the first check needs no query */
-		views = service_view_poll(n, &n->sample.cluster);
+		views = service_view_poll(n, &n->sample.cluster, false);
 	n_peers = collect_peers(n, views, now_us - watch->began_us < RESPONSE_WAIT_US, peers);
 	verdict =
 	    rollout_check(watch->unverified, n->upstream_stats, n->n_upstreams, peers, n_peers);

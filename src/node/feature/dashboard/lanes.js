@@ -3,8 +3,10 @@
  *
  *   timeline.from, .to   Unix time in milliseconds
  *   timeline.nodes       node names, one per lane
- *   timeline.witness     the node that serves the page; the other lanes show its observations
- *   timeline.events      ordered flight recorder events: {at, node, event, ...} */
+ *   timeline.records     a { witness, events } for each node, first the one that serves the page
+ *
+ * The events are the witness's ordered flight recorder events: {at, node, event, ...}. Where one record has a gap,
+ * because its node was down, the others fill it. */
 
 /* The name of each state, as in `erlmcp-admin cluster status`. */
 const STATES = {
@@ -21,7 +23,7 @@ const STATES = {
 
 /* Explanations for the legend. */
 const MEANINGS = { degraded: " (serving with reduced redundancy)", fenced: " (rejecting requests)", syncing: " (catching up)",
-	unknown: " (this node has no record)" };
+	unknown: " (no record)" };
 
 const PAUSE_MS = 500; /* shorter pauses are not drawn */
 const LANE = { top: 28, height: 24, gap: 14, strip: 4 };
@@ -61,10 +63,10 @@ function ownStates(reported) {
 }
 
 /* Return a node's states as observed by the witness. */
-function seenStates(timeline, node) {
+function seenStates({ witness, events }, node) {
 	const spans = [{ state: "unknown", from: -Infinity, why: "" }];
 	let last = "unknown";
-	for (const e of timeline.events) {
+	for (const e of events) {
 		let state = null;
 		if (RUN_EVENTS[e.event])
 			state = last = "unknown";
@@ -73,7 +75,7 @@ function seenStates(timeline, node) {
 		else if (e.peer === node && e.event === "member")
 			state = e.up ? last : "gone";
 		if (state !== null && state !== spans[spans.length - 1].state)
-			spans.push({ state, from: e.at, why: `as seen by ${timeline.witness}` });
+			spans.push({ state, from: e.at, why: `as seen by ${witness}` });
 	}
 	return spans;
 }
@@ -95,20 +97,51 @@ function withPauses(reported, spans, state) {
 	}), spans).filter((one) => one.to > one.from);
 }
 
+/* Replace the unknown parts of some spans with what others show. Both cover the whole timeline. */
+function fillGaps(spans, others) {
+	return spans.flatMap((one) => (one.state !== "unknown" ? [one] : others
+		.map((other) => ({ ...other, from: Math.max(other.from, one.from), to: Math.min(other.to, one.to) }))
+		.filter((other) => other.to > other.from)));
+}
+
+/* Join neighboring spans that come from different records but show the same. */
+function joined(spans) {
+	const all = [];
+	for (const one of spans) {
+		if (all.at(-1)?.state === one.state && all.at(-1).term === one.term)
+			all.at(-1).to = one.to;
+		else
+			all.push({ ...one });
+	}
+	return all;
+}
+
+function statesInRecord(timeline, record, node) {
+	const reported = record.events.filter((e) => e.node === node && (e.event === "state" || RUN_EVENTS[e.event]));
+	const spans = reported.length ? ownStates(reported) : seenStates(record, node);
+	return withPauses(record.events, closed(spans, timeline), node === record.witness ? "paused" : "unknown");
+}
+
+/* A node's own record comes first. */
 function statesOf(timeline, node) {
-	const own = timeline.events.filter((e) => e.node === node);
-	const reported = own.filter((e) => e.event === "state" || RUN_EVENTS[e.event]);
-	const spans = reported.length ? ownStates(reported) : seenStates(timeline, node);
-	return withPauses(timeline.events, closed(spans, timeline), node === timeline.witness ? "paused" : "unknown");
+	const records = timeline.records.toSorted((a, b) => (b.witness === node) - (a.witness === node));
+	return joined(records.map((record) => statesInRecord(timeline, record, node)).reduce(fillGaps));
+}
+
+function rolesInRecord(timeline, record, node) {
+	const spans = [{ state: "unknown", from: -Infinity }];
+	for (const e of record.events) {
+		if (e.event === "leader")
+			spans.push({ state: e.peer === node ? "leads" : "follows", from: e.at, term: e.term });
+		else if (RUN_EVENTS[e.event])
+			spans.push({ state: "unknown", from: e.at });
+	}
+	return closed(spans, timeline);
 }
 
 function leaderSpans(timeline, node) {
-	const spans = [];
-	for (const e of timeline.events) {
-		if (e.event === "leader" || RUN_EVENTS[e.event])
-			spans.push({ leads: e.event === "leader" && e.peer === node, from: e.at, term: e.term });
-	}
-	return closed(spans, timeline).filter((one) => one.leads);
+	return joined(timeline.records.map((record) => rolesInRecord(timeline, record, node)).reduce(fillGaps))
+		.filter((one) => one.state === "leads");
 }
 
 /* --- Drawing ------------------------------------------------------------------------------ */

@@ -9,6 +9,7 @@ const RETRY_MS = 3000; /* after an HTTP error; the browser retries broken connec
 const WINDOW = 10; /* seconds over which rates and latencies are computed */
 const HISTORY = 180; /* seconds shown in sparklines */
 const EVENTS_SHOWN = 6;
+const EVENTS_LISTED = 100; /* including those that are folded away */
 const EVENTS_MAX = 3000;
 const CATALOG_POLL_MS = 15000; /* the catalog rarely changes */
 
@@ -23,7 +24,7 @@ const view = {
 	healthOnly: false, /* the last event had no status */
 	health: null,
 	limited: null, /* { health, peers } while there are no events; see limited.js */
-	service: null, /* upstreams and failed calls of all nodes; see node/status/service_view.h */
+	service: null, /* upstreams, failed calls and events of all nodes; see node/status/service_view.h */
 	status: null, /* most recent status */
 	names: new Map(), /* full member name -> short name */
 	runbook: "",
@@ -184,19 +185,35 @@ function withCurrentState(status, events) {
 	return [...states, ...leads, ...events];
 }
 
-function drawHour() {
-	const { status, events, names } = view;
+/* Return another member's events on this node's clock. Nothing is known of it after they were read. */
+function peerRecord(m) {
+	const { events, events_until_ms } = nodeData(m);
+	const stamp = (e) => ({ ...e, node: m.name, at: e.wall_ms - (m.wall_offset_ms ?? 0) });
+	return events && { witness: m.name, events: [...withLostRuns(events.map(stamp)), stamp({ event: "lost", wall_ms: events_until_ms })] };
+}
+
+/* Return the argument for drawLanes(). */
+function lastHour() {
+	const { status, events } = view;
+	const records = [{ witness: status.node, events: withCurrentState(status, withLostRuns(events)) },
+		...status.members.filter((m) => !m.self).map(peerRecord).filter(Boolean)];
 	const to = status.wall_ms;
-	const from = Math.max(to - HOUR, Math.min(events.length ? events[0].at : to, to - 10e3));
-	const nodes = status.members.map((m) => m.name);
-	const timeline = { from, to, nodes, witness: status.node, events: withCurrentState(status, withLostRuns(events)) };
+	const from = Math.max(to - HOUR, Math.min(to - 10e3, ...records.map((record) => record.events[0]?.at ?? to)));
+	return { from, to, nodes: status.members.map((m) => m.name), records };
+}
+
+function drawHour() {
+	const timeline = lastHour();
+	const { from, to } = timeline;
 	const chart = drawLanes(timeline, Math.max(300, document.getElementById("hour").clientWidth - 34));
-	const important = events.filter((e) => e.at >= from && isImportant(e)).slice(-EVENTS_SHOWN).reverse();
-	fill("hour", element("h2", {}, to - from === HOUR ? "The last hour" : `The last ${span(to - from)}`,
-		element("small", {}, `as seen by ${name(status.node)}, UTC`)),
-	chart, drawLegend(chart),
-	important.length > 0 && element("ul", { class: "alarms events" }, important.map((e) =>
-		element("li", {}, element("small", {}, `${clock(e.at, 12)} `), prose(describeEvent(e, names))))));
+	const important = [...view.events, ...timeline.records.slice(1).flatMap((record) => record.events)]
+		.filter((e) => e.at >= from && isImportant(e)).sort((a, b) => b.at - a.at);
+	const items = (some) => element("ul", { class: "alarms events" }, some.map((e) =>
+		element("li", {}, element("small", {}, `${clock(e.at, 12)} ${name(e.node)}: `), describeEvent(e, view.names))));
+	const earlier = important.slice(EVENTS_SHOWN, EVENTS_LISTED);
+	fill("hour", element("h2", {}, to - from === HOUR ? "The last hour" : `The last ${span(to - from)}`, element("small", {}, "UTC")),
+		chart, drawLegend(chart), items(important.slice(0, EVENTS_SHOWN)),
+		element("details", { hidden: earlier.length === 0 }, element("summary", {}, `${earlier.length} earlier`), items(earlier)));
 }
 
 /* --- Load --------------------------------------------------------------------------------- */

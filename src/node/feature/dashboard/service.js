@@ -14,6 +14,10 @@ const OUTCOMES = {
 	tool_error: "the tool reported an error",
 };
 
+/* By failing_kind. */
+const FAILING_RUNBOOKS = { stalls: "RB-011, Timeouts", timeouts: "RB-011, Timeouts", handshake: "RB-011, Crash at startup" };
+const byName = new Intl.Collator("en", { numeric: true }).compare;
+
 let copiedAt = -Infinity;
 
 /* --- Data --------------------------------------------------------------------------------- */
@@ -50,18 +54,27 @@ function isDown(u) {
 	return ["failed", "failing"].includes(upstreamState(u));
 }
 
+/* Too few calls for a verdict still do not show that an upstream works. */
+function hasNoSuccess({ calls, failures, toolErrors }) {
+	return calls > 0 && failures + toolErrors >= calls;
+}
+
+function isHealthy(row) {
+	return !row.trouble && !hasNoSuccess(row) && !row.current.some((cell) => cell.upstream.state === "starting");
+}
+
 /* Return one row per upstream, unhealthy ones first, with a cell per member. Only current data is counted. */
 function upstreamRows() {
 	const nodes = view.status.members.map((m) => ({ member: m, data: dataState(m),
-		byName: new Map((nodeData(m).upstreams || []).map((u) => [u.name, u])) }));
-	const rows = [...new Set(nodes.flatMap((node) => [...node.byName.keys()]))].sort().map((key) => {
-		const cells = nodes.map(({ member, data, byName }) => ({ member, data, upstream: byName.get(key) }));
+		named: new Map((nodeData(m).upstreams || []).map((u) => [u.name, u])) }));
+	const rows = [...new Set(nodes.flatMap((node) => [...node.named.keys()]))].sort(byName).map((key) => {
+		const cells = nodes.map(({ member, data, named }) => ({ member, data, upstream: named.get(key) }));
 		const current = cells.filter((cell) => cell.data === "current" && cell.upstream);
 		const counts = countCalls(current.map((cell) => cell.upstream));
 		const down = current.filter((cell) => isDown(cell.upstream));
 		return { name: printable(key), cells, current, down, ...counts, trouble: down.length > 0 };
 	});
-	return rows.sort((a, b) => b.trouble - a.trouble);
+	return rows.sort((a, b) => b.trouble - a.trouble || hasNoSuccess(b) - hasNoSuccess(a));
 }
 
 function errorRate({ calls, failures, toolErrors }) {
@@ -77,10 +90,29 @@ function describeCounts({ calls, failures, toolErrors }) {
 	return list(parts.map(([n, what], i) => `${n.toLocaleString("en")} ${i === 0 ? `of ${plural(calls, "call")} ` : ""}${what}`));
 }
 
+/* "14 calls waiting, the oldest for 40 s", or "" if none is */
+function describeWaiting(upstreams) {
+	const calls = sum(upstreams.map((u) => u.calls));
+	const ages = upstreams.filter((u) => u.calls > 0).map((u) => u.oldest_call_ms);
+	const age = ages.every(Number.isFinite) ? `${calls > 1 ? ", the oldest" : ""} for ${span(Math.max(0, ...ages))}` : "";
+	return calls === 0 ? "" : `${plural(calls, "call")} waiting${age}`;
+}
+
+/* Return the ID of a call that shows the problem of an upstream, if there is one. */
+function exampleRequestId(row) {
+	const upstreams = [...row.down, ...row.current].map((cell) => cell.upstream);
+	const stalled = upstreams.find((u) => u.failing_kind === "stalls");
+	const failed = upstreams.find((u) => (u.failing || u.recent_failures + u.recent_tool_errors > 0) && u.last_call_error_request_id);
+	return stalled?.stalled_request_id ?? failed?.last_call_error_request_id
+		?? recentFailures().find((call) => call.upstream && printable(call.upstream) === row.name)?.request_id;
+}
+
 /* The error behind the state of an upstream on one node, if any. */
 function lastError(u) {
 	if (u.state === "failed")
 		return u.why;
+	if (["stalls", "handshake"].includes(u.failing_kind))
+		return u.failing_cause;
 	if (u.failing && u.list_error && u.failing_cause === u.list_error)
 		return u.list_error;
 	return (u.failing || u.recent_failures > 0) && (u.last_call_error || u.list_error);
@@ -89,7 +121,7 @@ function lastError(u) {
 function upstreamRunbook(row) {
 	const failed = row.down.find((cell) => cell.upstream.state === "failed");
 	if (!failed)
-		return "RB-011, Running but failing";
+		return row.down.map((cell) => FAILING_RUNBOOKS[cell.upstream.failing_kind]).find(Boolean) ?? "RB-011, Running but failing";
 	return failed.upstream.why?.startsWith("skipped:") ? "RB-011, Invalid configuration" : "RB-011, Crash at startup";
 }
 
@@ -97,10 +129,14 @@ function upstreamRunbook(row) {
 function describeTrouble(row) {
 	const on = (state) => row.down.filter((cell) => upstreamState(cell.upstream) === state).map((cell) => cell.member);
 	const where = [on("failed").length > 0 && `has failed on ${nodeList(on("failed"))}`,
-		on("failing").length > 0 && `is failing on ${nodeList(on("failing"))}`].filter(Boolean).join(", and ");
+		on("failing").length > 0 && `is failing on ${nodeList(on("failing"))}`].filter(Boolean).join(", and ") || "has had no successful call";
 	const counts = describeCounts(row);
-	const error = lastError(row.down[0].upstream);
+	const waiting = describeWaiting(row.current.map((cell) => cell.upstream));
+	const error = [...row.down, ...row.current].map((cell) => lastError(cell.upstream)).find(Boolean);
+	const id = exampleRequestId(row);
 	return ["Upstream ", element("b", {}, element("bdi", {}, row.name)), ` ${where}${counts && `: ${counts} in the last ${RECENT_WINDOW}`}. `,
+		waiting ? `${waiting}. ` : null,
+		id ? ["Request ID: ", element("code", { class: "id" }, printable(id)), ". "] : null,
 		error ? ["Last error: ", element("samp", {}, bindUnits(printable(error)))] : null];
 }
 
@@ -141,7 +177,7 @@ function drawService() {
 	const rows = upstreamRows();
 	const known = rows.filter((row) => row.current.length > 0);
 	const counts = countCalls(rows.flatMap((row) => row.current.map((cell) => cell.upstream)));
-	const healthy = known.filter((row) => !row.trouble).length;
+	const healthy = known.filter(isHealthy).length;
 	const missing = view.status.members.filter((m) => ["stale", "unreachable"].includes(dataState(m)));
 	const started = view.status.members.filter(hasStartedRecently);
 	const item = (what, value, tone) => element("div", {}, element("dt", {}, what), element("dd", { class: tone }, value));
@@ -178,7 +214,7 @@ function upstreamCell({ member, data, upstream: u }) {
 			detail(counts.toolErrors > 0 && plural(counts.toolErrors, "tool error")),
 			detail(u.recent_rerouted > 0 && `${u.recent_rerouted.toLocaleString("en")} passed to another node`),
 			detail(u.restarts > 0 && plural(u.restarts, "restart"))],
-		tone: isDown(u) ? "bad" : u.state === "starting" ? "warn" : u.state === "up" ? "good" : "",
+		tone: isDown(u) ? "bad" : u.state === "starting" || hasNoSuccess(counts) ? "warn" : u.state === "up" ? "good" : "",
 	};
 }
 
@@ -206,7 +242,9 @@ function upstreamNote(row) {
 function upstreamRow(row) {
 	const versions = [...new Set(row.current.map((cell) => cell.upstream.version).filter(Boolean))];
 	const latencies = row.current.map((cell) => cell.upstream.p99_ms).filter((ms) => ms !== null);
-	return [[row.name, " ", element("small", { class: "wide-only" }, printable(versions.join(", ")))], ...row.cells.map(upstreamCell),
+	const waiting = describeWaiting(row.current.map((cell) => cell.upstream));
+	return [[row.name, " ", element("small", { class: "wide-only" }, printable(versions.join(", "))),
+		Boolean(waiting) && element("small", { class: "detail" }, waiting)], ...row.cells.map(upstreamCell),
 		row.calls.toLocaleString("en"), { content: errorRate(row), tone: row.trouble ? "bad" : "" },
 		latencies.length === 0 ? "–" : span(Math.max(...latencies))];
 }
@@ -238,11 +276,16 @@ function failureItem(call) {
 		element("code", { class: "id" }, printable(call.request_id || "")));
 }
 
-function drawFailures() {
-	const calls = view.service.nodes
+/* Return the failed calls of all nodes, latest first. */
+function recentFailures() {
+	return view.service.nodes
 		.flatMap((node) => (node.failures || []).map((call) => ({ ...call, node: node.name, at: Date.parse(call.time) })))
 		.filter((call) => Object.hasOwn(OUTCOMES, call.outcome) && view.status.wall_ms - call.at < FAILURES.windowMs)
-		.sort((a, b) => b.at - a.at).slice(0, FAILURES.most);
+		.sort((a, b) => b.at - a.at);
+}
+
+function drawFailures() {
+	const calls = recentFailures().slice(0, FAILURES.most);
 	const missing = view.status.members.filter((m) => dataState(m) !== "current");
 	const lostBefore = Math.max(0, ...view.service.nodes.flatMap((node) => (node.failures || []).map((one) => one.before_ms || 0)));
 	const hasGap = view.status.wall_ms - lostBefore < FAILURES.windowMs;

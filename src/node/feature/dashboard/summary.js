@@ -1,6 +1,6 @@
 "use strict";
 /* The banner and the alarms at the top of the status page. The banner is green only if the data is current,
- * every node is serving, and no node has an alarm or a failing upstream. */
+ * every node is serving, and no node has an alarm, and no upstream is failing or has had only failures of late. */
 
 /* Headlines by the reason in /health. Those for a node state start with the name of that state. */
 const HEADLINES = {
@@ -156,6 +156,7 @@ function findProblems(status) {
 	const notServing = peers.filter((m) => m.heard && !["serving", "degraded"].includes(stateName(m)));
 	const silent = status.members.filter((m) => isReachable(m) && dataState(m) === "stale");
 	const upstreams = upstreamRows().filter((row) => row.trouble);
+	const doubtful = upstreamRows().filter((row) => !row.trouble && hasNoSuccess(row));
 	const alarms = activeAlarms(status).length;
 	const states = list(notServing.map((m) => `${name(m.name)} is ${stateName(m)}`));
 	return [
@@ -167,6 +168,8 @@ function findProblems(status) {
 		peers.some((m) => m.heard && m.state === "degraded") && { headline: "Serving, but another node is degraded" },
 		silent.length > 0 && { headline: `Serving, but the data from ${nodeList(silent)} is stale`,
 			lines: [`There is no current data on upstreams and alarms from ${nodeList(silent)}.`] },
+		doubtful.length > 0 && { lines: upstreams.length > 0 ? [] : upstreamLines(doubtful),
+			headline: `Serving, but no recent call to ${doubtful.length === 1 ? doubtful[0].name : `${doubtful.length} upstreams`} has succeeded` },
 	].filter(Boolean);
 }
 
@@ -209,7 +212,7 @@ function summarize() {
 	return {
 		tone: keepsServing || TRANSIENT_REASONS.includes(health.reason) ? "warn" : "bad",
 		headline: troubleHeadline(health, status),
-		lines: [describeOutage(health), [element("b", {}, "Why: "), ...prose(`${describeCause(health, status)}.`)],
+		lines: [describeOutage(health), [element("b", {}, "Why: "), bindUnits(printable(`${describeCause(health, status)}.`))],
 			[element("b", {}, "What to do: "), ...prose(`${describeRemedy(health)} `), status && runbookLink(runbook)],
 			...(status ? findProblems(status).flatMap((p) => p.lines ?? []) : []),
 			status ? element("small", {}, describeQuorum(status)) : view.status && `The data below is from ${clock(view.status.wall_ms)}\u00a0UTC.`],
@@ -226,12 +229,14 @@ function drawSummary() {
 
 /* --- Alarms ------------------------------------------------------------------------------- */
 
-/* Identify the problem that an alarm reports, as alarm_matches() in node/cli/status.c does. */
-function alarmKey({ word, text }) {
-	if (!["upstream_down", "upstream_failing"].includes(word))
-		return text;
-	const [title, upstream, ...error] = text.split(":");
-	return `${title}:${upstream}:${errorKey(error.join(":"))}`;
+/* Return the name of the upstream that an alarm is about, or undefined. */
+function alarmUpstream({ word, text }) {
+	return ["upstream_down", "upstream_failing"].includes(word) ? text.split(": ")[1] : undefined;
+}
+
+/* Identify the problem that an alarm reports. Each node quotes another error of the same upstream. */
+function alarmKey(alarm) {
+	return alarmUpstream(alarm) ?? alarm.text;
 }
 
 /* Collect the active alarms of all members, merging those about the same problem. */
@@ -241,17 +246,18 @@ function activeAlarms(status) {
 		for (const alarm of m.self ? status.alarms : m.heard && m.report ? m.report.alarms : []) {
 			const known = alarms.get(alarmKey(alarm)) || { ...alarm, at: [] };
 			const since_ms = Math.min(known.since_ms, alarm.since_ms);
-			alarms.set(alarmKey(alarm), { ...known, since_ms, at: [...known.at, name(m.name)] });
+			alarms.set(alarmKey(alarm), { ...known, since_ms, at: [...new Set([...known.at, name(m.name)])] });
 		}
 	}
 	return [...alarms.values()];
 }
 
 function alarmItem(alarm) {
+	const row = alarmUpstream(alarm) && upstreamRows().find((one) => one.trouble && one.name === alarmUpstream(alarm));
 	return element("li", {}, element("span", { class: "warn", "aria-hidden": "true" }, "▲ "),
-		prose(printable(shortenNamesIn(alarm.text, view.names))), element("br"),
+		bindUnits(printable(shortenNamesIn(alarm.text, view.names))), element("br"),
 		element("small", {}, `On ${list(alarm.at)}, since ${day(alarm.since_ms)} ${clock(alarm.since_ms)}\u00a0UTC. `),
-		runbookLink(alarm.runbook));
+		runbookLink(row ? upstreamRunbook(row) : alarm.runbook));
 }
 
 function drawAlarms() {

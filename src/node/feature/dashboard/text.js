@@ -52,7 +52,8 @@ function linkRunbooks(text) {
 	return text.split(/\b(RB-0\d\d)\b/).map((part, i) => (i % 2 ? element("a", { href: `page/runbook.html?${part}` }, part) : part));
 }
 
-/* Render text between backticks as code, and link to the runbooks that it names. */
+/* Render text between backticks as code, and link to the runbooks that it names. Not for alarms, events and
+ * errors, which can quote an upstream. */
 function prose(text) {
 	return text.split("`").flatMap((part, i) => (i % 2 ? element("code", {}, part) : linkRunbooks(bindUnits(part))));
 }

@@ -49,6 +49,14 @@ TEST(invisible_characters_are_escaped)
 	assert_decodes_as(text, text);
 }
 
+TEST(quoted_message_has_spaces_for_line_breaks)
+{
+	AUTO_BUF shown = buf_with_limit(SIZE_MAX);
+
+	printable_one_line(&shown, "no database:\r\n\tC:\\new \x1b[2J\n");
+	assert_string_equal(buf_text(&shown), "no database: C:\\new \\x1b[2J");
+}
+
 TEST(valid_utf8_is_preserved)
 {
 	assert_decodes_as("", "");
