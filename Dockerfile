@@ -8,6 +8,8 @@
 # tools/release/image*.py define the files of an image, and this file its configuration. `make dist` uses
 # both without an engine (tools/release/image_archive.py). Avoid syntax that only BuildKit supports.
 ARG BASE_IMAGE=debian:trixie-slim
+# The Node.js project's own image. Only its /usr/local is used.
+ARG NODE_IMAGE=docker.io/library/node:26-slim
 
 FROM $BASE_IMAGE AS toolchain
 WORKDIR /source
@@ -61,16 +63,19 @@ HEALTHCHECK NONE
 ENTRYPOINT ["/usr/sbin/haproxy", "-W", "-db"]
 CMD ["-f", "/etc/haproxy/haproxy.cfg"]
 
+FROM $NODE_IMAGE AS nodejs-release
+
 FROM toolchain AS nodejs-layer
-COPY tools/deps/packages-node.txt tools/deps/uv-version.txt tools/deps/
+COPY tools/deps/uv-version.txt tools/deps/
 # Debian has no uv. Its makers also publish an image, but Podman does not resolve that short name.
-RUN echo python3-pip | tools/deps/ensure.sh tools/deps/packages-node.txt - && \
+RUN printf '%s\n' libatomic1 python3-pip | tools/deps/ensure.sh - && \
 	pip install --break-system-packages --root-user-action=ignore --only-binary=:all: -r tools/deps/uv-version.txt
 # More Debian packages for upstreams, separated by spaces.
 ARG PACKAGES=
 RUN printf '%s\n' $PACKAGES | tools/deps/ensure.sh -
 COPY tools/release/*.py tools/release/
-RUN REQUIRE_UV=1 python3 tools/release/image_nodejs.py /layer.tar $PACKAGES && \
+COPY --from=nodejs-release /usr/local /opt/nodejs
+RUN PATH=/opt/nodejs/bin:$PATH REQUIRE_UV=1 python3 tools/release/image_nodejs.py /layer.tar $PACKAGES && \
 	mkdir /layer && tar -xf /layer.tar -C /layer && rm /layer.tar
 
 FROM base AS nodejs

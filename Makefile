@@ -230,7 +230,6 @@ deps-dist:
 	@tools/deps/ensure.sh tools/deps/packages-image.txt
 	@tools/deps/ensure.sh tools/deps/packages-deb.txt
 	@tools/deps/ensure.sh tools/deps/packages-haproxy.txt
-	@command -v npm >/dev/null || tools/deps/ensure.sh tools/deps/packages-node.txt
 
 dist: deps deps-dist build ## write the package, the archive, all images and the chart to build/dist; needs no container engine
 	@tools/release/dist.sh "$(BUILD)/release" "$(BUILD)/dist" $(DIST_VERSION)

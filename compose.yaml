@@ -30,7 +30,7 @@ services:
     build:
       context: .
       target: example
-      args: [BASE_IMAGE, PACKAGES]
+      args: [BASE_IMAGE, NODE_IMAGE, PACKAGES]
     command: [proxy]
     environment:
       ERLMCP_PORT: ${ERLMCP_PORT:-8080}

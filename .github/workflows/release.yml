@@ -24,10 +24,13 @@ jobs:
         run: |
           apt-get update
           apt-get upgrade -y # the artifacts contain this system's libraries
-          apt-get install -y --no-install-recommends ca-certificates git make pipx
+          apt-get install -y --no-install-recommends ca-certificates git libatomic1 make pipx
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v6 # for the Node.js image
+        with:
+          node-version: 26
       - name: Install uv for the Node.js image
         run: PIPX_BIN_DIR=/usr/local/bin pipx install "$(cat tools/deps/uv-version.txt)"
       - name: make release-assets

@@ -190,6 +190,24 @@ def test_image_archives():
         ), config
 
 
+@pytest.mark.parametrize(
+    "version, place, problem",
+    [
+        ("18.20.4", "usr", "is version 18.20.4"),
+        ("26.1.0", "node_modules/node", "is from an npm package"),
+        ("26.1.0", "opt", "has no npm beside it"),
+    ],
+)
+def test_image_refuses_other_nodejs(monkeypatch, tmp_path, version, place, problem):
+    program = tmp_path / place / "bin/node"
+    program.parent.mkdir(parents=True)
+    program.write_text(f"#!/bin/sh\necho {version} $0\n")
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(program.parent))
+    with pytest.raises(image.Missing, match=f"Node.js 26 is not installed: {program} {problem}"):
+        image_nodejs.add_nodejs(image.Root())
+
+
 def test_image_without_uv(monkeypatch, capsys, tmp_path):
     """a missing uv causes a warning, and fails a release"""
     root = image.Root()

@@ -13,6 +13,12 @@ MODULES = (HERE / "node_modules").resolve()
 ARGUMENTS = {
     "@modelcontextprotocol/server-filesystem": ["/tmp"],
     "@modelcontextprotocol/server-postgres": ["postgresql://localhost/unused"],
+    "kubernetes-mcp-server": ["--kubeconfig=/srv/kubeconfig"],
+}
+KUBECONFIG = {
+    "clusters": [{"name": "a", "cluster": {"server": "http://127.0.0.1:1"}}],
+    "contexts": [{"name": "a", "context": {"cluster": "a"}}],
+    "current-context": "a",
 }
 HELLO = {
     "protocolVersion": "2025-11-25",
@@ -24,15 +30,19 @@ pytestmark = pytest.mark.needs("container engine")
 
 
 @pytest.fixture(name="container", scope="module")
-def running_container():
+def running_container(tmp_path_factory):
     """Starts a program, with pipes, in a container of the image that has no network."""
     if not MODULES.exists():
         pytest.skip("the servers are not installed: tools/deps/node.sh test/popular")
+    kubeconfig = tmp_path_factory.mktemp("image") / "kubeconfig"
+    kubeconfig.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", **KUBECONFIG}))
+    kubeconfig.chmod(0o644)
     try:
         with Engine() as engine:
             make_image(engine, "nodejs")
             started = engine.docker(
                 *("run", "-d", "--network=none", "--no-healthcheck", "--entrypoint=sleep"),
+                *("-v", f"{kubeconfig}:/srv/kubeconfig:ro"),
                 *("-v", f"{MODULES}:/srv/node_modules:ro", f"erlmcp:{VERSION}-nodejs", "3600"),
             )
             assert started.returncode == 0, started.stderr

@@ -22,6 +22,7 @@ import pytest
 import fabric
 import image
 import image_archive
+import image_nodejs
 import offline_debian
 from engine import TOP, Engine, NoEngine
 from lab import wait_until
@@ -85,6 +86,7 @@ def laptop(tmp_path_factory):
         check_out(checkout)
         settings = {
             "BASE_IMAGE": os.environ.get("BASE_IMAGE", "localhost/erlmcp-offline-debian"),
+            "NODE_IMAGE": "localhost/erlmcp-offline-node",
             "PACKAGES": offline_debian.EXTRA_PACKAGE,
             "COMPOSE_HTTP_TIMEOUT": "300",
         }
@@ -100,6 +102,10 @@ def laptop(tmp_path_factory):
             run(
                 f"docker import -c 'ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin' '{offline_debian.root_archive()}' $BASE_IMAGE"
             )
+        run(
+            f"tar -cC '{image_nodejs.find_nodejs()[0]}' --transform 's,^,usr/local/,S' "
+            "bin/node lib/node_modules/npm | docker import - $NODE_IMAGE"
+        )
         if engine.is_private():
             home = stack.enter_context(open("/proc/thread-self/ns/net", "rb"))
             stack.callback(fabric.enter_namespace, f"/proc/self/fd/{home.fileno()}")
@@ -328,7 +334,8 @@ def test_npx_and_uvx(laptop):
 def test_default_image(laptop):
     """the default target has the configuration, owners and file capabilities of `make dist`"""
     laptop.run(
-        "docker build --build-arg BASE_IMAGE --build-arg PACKAGES -t localhost/erlmcp-default ."
+        "docker build --build-arg BASE_IMAGE --build-arg NODE_IMAGE --build-arg PACKAGES"
+        " -t localhost/erlmcp-default ."
     )
     config = laptop.engine.inspect("localhost/erlmcp-default")[0]["Config"]
     expected = image_archive.stage_config("base")

@@ -36,10 +36,10 @@ SIGN_PACKAGES = r"""
 def packages():
     lists = (
         pathlib.Path(TOP, "tools", "deps", f"packages{name}.txt")
-        for name in ("", "-clang", "-image", "-node", "-haproxy")
+        for name in ("", "-clang", "-image", "-haproxy")
     )
     names = [name for path in lists for name in re.findall(r"(?m)^[a-z][^\s|]*", path.read_text())]
-    return [*names, "libraft-dev", "libllhttp-dev", "python3-pip", EXTRA_PACKAGE]
+    return [*names, "libraft-dev", "libllhttp-dev", "libatomic1", "python3-pip", EXTRA_PACKAGE]
 
 
 def write_uv_wheel(directory):

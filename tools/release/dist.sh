@@ -67,6 +67,11 @@ python3 -B tools/release/image.py "$build" "$scratch/base.tar"
 archive_image "" base "$scratch/base.tar"
 for variant in nodejs haproxy; do
 	[ -z "${CROSS_ROOT:-}" ] || break # their programs come from this machine
+	if [ "$variant" = nodejs ] && ! python3 -B tools/release/image_nodejs.py --check; then
+		[ -z "${REQUIRE_UV:-}" ] || exit 1 # a release has every image
+		echo "dist: WARNING: leaving out the image erlmcp:$version-nodejs" >&2
+		continue
+	fi
 	python3 -B "tools/release/image_$variant.py" "$scratch/$variant.tar"
 	archive_image "-$variant" "$variant" "$scratch/base.tar" "$scratch/$variant.tar"
 done

@@ -1,10 +1,11 @@
 """Assembles the image layer for stdio upstreams: Node.js, Python, uv and a writable home directory.
 
     image_nodejs.py OUTPUT.tar [PACKAGE...]
+    image_nodejs.py --check                    only check Node.js
 
 As in tools/release/image.py, the files are copied from locally installed packages, and each PACKAGE names
-another one. Debian has no uv, so it comes from PATH. Its absence causes a warning, or an error if
-REQUIRE_UV is set.
+another one. Debian has no uv and an old Node.js, so those come from PATH. A missing uv causes a warning,
+or an error if REQUIRE_UV is set.
 """
 
 import glob
@@ -18,7 +19,7 @@ import subprocess
 import sys
 
 from image import BUNDLE, USER_ID, Root, add_origins, contents, save
-from target import Missing, canonical, find_program, libraries, owners, query
+from target import Missing, canonical, find_program, libraries, query
 
 SIZE_MAX = 600 << 20  # without additional packages
 # Dependencies that only install or compile other packages, and files that only people or compilers read.
@@ -31,21 +32,26 @@ FONTS = ("/etc/fonts", "/usr/share/fontconfig", "/usr/share/fonts/truetype/dejav
 # The upstreams' home directory, where npx caches downloads. Separate from the node's data.
 HOME = "/var/cache/erlmcp"
 ORIGINS = "packages-nodejs.txt"
+NODEJS_MAJOR = 26
+NODEJS = "/usr/lib/nodejs"  # has bin and lib, like the installation that it is copied from
+# npm's built-in settings, which keep its global file where Debian's npm has it.
+NPMRC = "globalconfig=/etc/npmrc\nprefix=/usr/local\n"
 
 
-def add_tree(root, top):
-    """Copy a directory recursively."""
+def add_tree(root, top, to=None):
+    """Copy a directory recursively, by default to the same path."""
     for directory, names, files in os.walk(top):
         names.sort()
-        root.directory(directory)
+        copy = (to or top) + directory.removeprefix(top)
+        root.directory(copy)
         for name in sorted(files) + [
             one for one in names if os.path.islink(os.path.join(directory, one))
         ]:
             path = os.path.join(directory, name)
             if os.path.islink(path):
-                root.link(path, os.readlink(path))
+                root.link(f"{copy}/{name}", os.readlink(path))
             else:
-                root.file(path, path)
+                root.file(f"{copy}/{name}", path)
 
 
 def with_dependencies(names):
@@ -102,17 +108,53 @@ def add_packages(root, names):
             root.link(path, os.path.realpath(path))
 
 
+def add_origin(root, name: str, version: str) -> None:
+    """Append a program that is not from Debian to the list of packages."""
+    path = f"/opt/erlmcp/{ORIGINS}"
+    root.text(path, root.entries[path][1].decode() + f"{name} {version}\n")
+
+
+def find_nodejs() -> tuple[str, str]:
+    """Return the prefix and the version of the Node.js in PATH, or raise Missing."""
+    node = shutil.which("node")
+    facts = "process.versions.node + ' ' + process.execPath"
+    done = node and subprocess.run([node, "-p", facts], capture_output=True, text=True, check=False)
+    version, _, program = done.stdout.strip().partition(" ") if done else ("", "", "")
+    prefix = os.path.dirname(os.path.dirname(program))
+    if not program:
+        problem = "PATH has no node that runs"
+    elif int(version.partition(".")[0]) < NODEJS_MAJOR:
+        problem = f"{node} is version {version}"
+    elif "/node_modules/" in program:
+        problem = f"{node} is from an npm package"
+    elif not os.path.isdir(f"{prefix}/lib/node_modules/npm"):
+        problem = f"{node} has no npm beside it"
+    else:
+        return prefix, version
+    raise Missing(
+        f"Node.js {NODEJS_MAJOR} is not installed: {problem}. Put the bin directory of its archive from "
+        "nodejs.org first in PATH, or use `docker build --target nodejs`"
+    )
+
+
 def add_nodejs(root):
     """Add node, npm and npx."""
-    programs = {name: os.path.realpath(find_program(name)) for name in ("node", "npm", "npx")}
-    if packages := owners(programs.values()):
-        add_packages(root, packages)
-    # Node.js may not be from a package, and npm may have updated itself.
-    root.file("/usr/bin/node", programs["node"], 0o755)
-    root.need(programs["node"])
-    add_tree(root, os.path.dirname(os.path.dirname(programs["npm"])))
+    prefix, _ = find_nodejs()
+    npm = "lib/node_modules/npm"
+    root.file(f"{NODEJS}/bin/node", f"{prefix}/bin/node", 0o755)
+    for library in libraries(f"{prefix}/bin/node"):
+        if os.path.dirname(library) == f"{prefix}/lib":  # as in conda-forge's build
+            root.file(f"{NODEJS}/lib/{os.path.basename(library)}", library, 0o755)
+        else:
+            root.foreign(canonical(library), library, 0o755)
+    add_tree(root, f"{prefix}/{npm}", f"{NODEJS}/{npm}")
+    root.text(f"{NODEJS}/{npm}/npmrc", NPMRC)
+    root.directory("/usr/bin")
+    root.link("/usr/bin/node", f"{NODEJS}/bin/node")
     for name in "npm", "npx":
-        root.link(f"/usr/bin/{name}", programs[name])
+        root.link(f"/usr/bin/{name}", f"{NODEJS}/{npm}/bin/{name}-cli.js")
+    if os.path.exists(f"{prefix}/LICENSE"):
+        root.file("/usr/share/doc/node/copyright", f"{prefix}/LICENSE")
 
 
 def add_python(root):
@@ -154,10 +196,7 @@ def add_uv(root):
     version = subprocess.run(
         ["uv", "--version"], capture_output=True, text=True, check=True
     ).stdout.split()[1]
-    root.text(
-        f"/opt/erlmcp/{ORIGINS}",
-        root.entries[f"/opt/erlmcp/{ORIGINS}"][1].decode() + f"uv {version}\n",
-    )
+    add_origin(root, "uv", version)
     root.file("/usr/share/doc/uv/copyright", "/usr/share/common-licenses/Apache-2.0")
 
 
@@ -186,6 +225,9 @@ def add_chromium(root):
 def main(output, *packages):
     root = Root()
     try:
+        if output == "--check":
+            find_nodejs()
+            return
         add_nodejs(root)
         add_python(root)
         if "chromium" in packages:
@@ -193,6 +235,7 @@ def main(output, *packages):
         if others := set(packages) - {"chromium"}:
             add_packages(root, others)
         add_origins(root, ORIGINS)
+        add_origin(root, "node", find_nodejs()[1])
         add_uv(root)
     except Missing as error:
         sys.exit(f"image: {error}")

@@ -3,6 +3,7 @@ all:
   vars:
     erlmcp_public_name: mcp.example.com
     erlmcp_package: erlmcp_0.12.0_amd64.deb
+    erlmcp_nodejs: node-v26.15.1-linux-x64.tar.xz
   children:
     erlmcp:
       hosts:

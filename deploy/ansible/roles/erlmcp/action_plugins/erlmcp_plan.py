@@ -153,6 +153,11 @@ class ActionModule(ActionBase):
         )
         extra = [self.existing_file(name) for name in self.variable("erlmcp_extra_files")]
         nodejs = self.variable("erlmcp_nodejs")
+        require(
+            nodejs,
+            "Set erlmcp_nodejs in the inventory: to the binary archive of Node.js 26 from nodejs.org, "
+            'to "none" if the hosts have it or need none, or to "distribution" for their older package.',
+        )
         package = self.existing_file(self.variable("erlmcp_package"))
         return {
             "package": {

@@ -5,8 +5,9 @@ erlmcp_public_name: ""
 erlmcp_public_port: 443
 # Required: erlmcp's Debian package (.deb), or its archive (.tar.gz) for other distributions.
 erlmcp_package: ""
-# The path of a binary archive of Node.js (recommended), "distribution" or "none".
-erlmcp_nodejs: distribution
+# Required: the binary archive of Node.js 26 from nodejs.org. "none" leaves the hosts' Node.js alone,
+# and "distribution" installs their own package, which is too old for many servers.
+erlmcp_nodejs: ""
 
 erlmcp_servers_file: servers.json
 erlmcp_rules_file: rules.json
