@@ -309,4 +309,5 @@ def test_upstream_context_and_failures():
         assert [(span["error.type"], span["status"]) for span in in_trace(spans, "d")] == [
             ("-32603", {"code": 2})
         ] * 8
-        assert [span["error.type"] for span in in_trace(spans, "e")] == ["tool_error", "timeout"]
+        assert [span["error.type"] for span in in_trace(spans, "e")] == ["_OTHER", "timeout"]
+        assert [span["rpc.status_code"] for span in in_trace(spans, "d")] == ["-32603"] * 8

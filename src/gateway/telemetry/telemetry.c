@@ -152,7 +152,7 @@ static struct span_result classify_response(struct bytes_view response)
 	struct bytes_view value;
 
 	if (rpc_extract_result(response, &value)) {
-		ret.error_type = mcp_result_is_error(value) ? "tool_error" : NULL;
+		ret.error_type = mcp_result_is_error(value) ? "_OTHER" : NULL;
 	} else if (payload_find(response, "error", &value) && payload_find(value, "code", &value)) {
 		(void)snprintf(ret.rpc_code, sizeof ret.rpc_code, "%.*s",
 		               (int)(value.len < NUMBER_SIZE ? value.len : NUMBER_SIZE),
@@ -168,7 +168,7 @@ static void add_result(struct span *span, const struct span_result *result)
 	    result->rpc_code[0] != '\0' && (span->kind == SPAN_CLIENT || !result->blames_request);
 
 	span->failed = result->error_type != NULL || rpc_failed;
-	span_add_text(span, "rpc.response.status_code", result->rpc_code);
+	span_add_text(span, "rpc.status_code", result->rpc_code);
 	if (span->failed)
 		span_add_text(span, "error.type",
 		              result->error_type != NULL ? result->error_type : result->rpc_code);
