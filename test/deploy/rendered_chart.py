@@ -23,7 +23,9 @@ text: {{ tpl (.Files.Get "NOTES.txt") . | toJson }}
 """
 
 
-def helm_template(values, namespace="staging", directory=CHART, anonymous=True):
+def helm_template(
+    values, namespace="staging", directory=CHART, anonymous=True, kubernetes="1.34.0"
+):
     """Render release "gw", and return the completed process.
 
     If `anonymous` is true, auth.allowAnonymous is set unless the values contain it.
@@ -39,7 +41,7 @@ def helm_template(values, namespace="staging", directory=CHART, anonymous=True):
             "--namespace",
             namespace,
             "--kube-version",
-            "1.34.0",
+            kubernetes,
             "--values",
             "-",
         ],

@@ -11,7 +11,7 @@ import yaml
 from debian_package import overlay_skip_reason
 from host import previous_tree
 from lab import TOP
-from rendered_chart import assert_valid, chart, environment, find_object, helm_template
+from rendered_chart import assert_valid, chart, environment, find_object, helm_template, objects_of
 
 PLATFORM = yaml.safe_load(
     pathlib.Path(TOP, "test/kubernetes/platform-values.yaml").read_text(encoding="utf-8")
@@ -259,3 +259,23 @@ def test_doctor_as_assigned_user(tmp_path):
         timeout=120,
     )
     assert "log is read-only" in done.stdout, done.stdout + done.stderr
+
+
+@pytest.mark.needs("third-party program")
+@pytest.mark.parametrize(
+    "kubernetes, values, guarded",
+    [
+        ("1.36.4", {}, False),
+        ("1.37.0-eks-1", {}, True),
+        ("1.37.0", {"rolloutGuard": False}, False),
+        ("1.36.4", {"rolloutGuard": True}, True),
+    ],
+)
+def test_rollout_guard(kubernetes, values, guarded):
+    """a release has objects outside its namespace only if its rollouts need the admission policy"""
+    objects = objects_of(helm_template(values, kubernetes=kubernetes))
+    outside = [one["kind"] for one in objects if "namespace" not in one["metadata"]]
+    policy = ["ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"]
+    assert outside == (policy if guarded else [])
+    strategy = find_object("StatefulSet", "gw", objects)["spec"]["updateStrategy"]
+    assert strategy.get("rollingUpdate") == ({"partition": 0} if guarded else None)

@@ -154,7 +154,7 @@ hub() { # PID 1 of the cluster: the switch between the nodes, and the control pl
 		>"$W/log/apiserver" 2>&1 &
 	await 180 kubectl get --raw /readyz
 	touch "$W/api-ready"
-	kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 \
+	kube-controller-manager --kubeconfig "$W/pki/controller" --leader-elect=false --secure-port 0 \
 		--service-account-private-key-file "$W/pki/sa.key" --root-ca-file "$W/pki/apiserver.crt" \
 		--flex-volume-plugin-dir /run/flex >"$W/log/controller-manager" 2>&1 &
 	kube-scheduler --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 >"$W/log/scheduler" 2>&1 &
@@ -207,6 +207,9 @@ clusters: [{name: lab, cluster: {server: "https://$HUB:6443", certificate-author
 users: [{name: lab, user: {token: "$token"}}]
 contexts: [{name: lab, context: {cluster: lab, user: lab}}]
 END
+# The chart's admission policy recognizes the controller by its name.
+echo "controller-$token,system:kube-controller-manager,controller,system:masters" >>"$W/pki/tokens"
+sed "s/$token/controller-$token/" "$W/pki/kubeconfig" >"$W/pki/controller"
 cat >"$W/Corefile" <<END
 .:53 {
 	errors

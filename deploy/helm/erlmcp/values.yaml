@@ -44,6 +44,8 @@ tls:
 settings: {}
 drainTimeoutSeconds: 300
 minReadySeconds: 10
+# Unset, it is true from Kubernetes 1.37 on.
+# rolloutGuard: true
 
 # Upstream processes may use 60% of the memory limit, so the request equals the limit.
 resources:

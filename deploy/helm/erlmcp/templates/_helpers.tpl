@@ -236,3 +236,9 @@ Correcting an unfinished rollout is therefore safe if no ready pod follows an un
 {{- fail (printf "this upgrade replaces pods, which can cost the quorum while a member is down (not ready: %s). Wait until all members are ready or, if this upgrade is the repair, add --set forceRollout=true" (join ", " $down)) -}}
 {{- end -}}
 {{- end }}
+
+{{/* Not empty if the release has the policy in rollout-guard.yaml. */}}
+{{- define "erlmcp.hasRolloutGuard" -}}
+{{- $choice := ternary (toString .Values.rolloutGuard) "auto" (kindIs "bool" .Values.rolloutGuard) -}}
+{{- if or (eq $choice "true") (and (eq $choice "auto") (semverCompare ">=1.37.0-0" .Capabilities.KubeVersion.Version)) }}true{{ end -}}
+{{- end }}

@@ -23,6 +23,10 @@ spec:
   # A rollout continues only after the upgraded member is ready.
   updateStrategy:
     type: RollingUpdate
+    {{- if include "erlmcp.hasRolloutGuard" . }}
+    # Without this field, an unready pod that is replaced out of turn returns with its old template.
+    rollingUpdate: {partition: 0}
+    {{- end }}
   minReadySeconds: {{ .Values.minReadySeconds }}
   selector:
     matchLabels:
