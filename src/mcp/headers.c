@@ -1,10 +1,8 @@
 #include "mcp/headers.h"
 
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-#include "lib/base/alloc.h"
 #include "lib/base/array.h"
 #include "lib/base/base64.h"
 #include "lib/base/json_text.h"
@@ -28,7 +26,8 @@ bool mcp_header_value_is_safe(const char *value)
 
 void mcp_header_append_value(struct buf *b, const char *value)
 {
-	if (mcp_header_value_is_safe(value)) {
+	/* libcurl and some proxies drop a header without a value. */
+	if (value[0] != '\0' && mcp_header_value_is_safe(value)) {
 		buf_printf(b, "%s", value);
 		return;
 	}
@@ -44,7 +43,9 @@ void mcp_header_append(struct buf *b, const char *name, const char *value)
 	buf_printf(b, "\n");
 }
 
-json_t *mcp_header_arguments(const json_t *arguments)
+/* Decode one level of an object. Strings are decoded; containers and unusual numbers stay opaque.
+ * Returns a new reference, or NULL if it has too many members or a duplicate key. */
+static json_t *decode_members(const json_t *arguments)
 {
 	static const struct payload_shape scalars[] = {{.mode = PAYLOAD_EXACT}};
 	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT, .members = scalars};
@@ -62,44 +63,99 @@ json_t *mcp_header_arguments(const json_t *arguments)
 	return members;
 }
 
-static void append_param_header(struct buf *b, const char *field, const json_t *value)
+static bool is_header_name(const char *label)
 {
-	AUTO_BUF text = buf_with_limit(SIZE_MAX);
-
-	if (value == NULL || json_is_null(value))
-		return;
-	if (payload_type(value) == JSON_STRING)
-		buf_bytes(&text, payload_text(value), json_string_length(value));
-	else
-		rpc_put_value(&text, value);
-	if (buf_text(&text) != NULL)
-		mcp_header_append(b, field, buf_text(&text));
+	return label != NULL && label[0] != '\0' &&
+	       strspn(label, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
+	                     "!#$%&'*+-.^_`|~") == strlen(label);
 }
 
-/* Append an Mcp-Param header for each argument marked x-mcp-header in the tool's schema. */
-static void append_param_headers(struct buf *b, const json_t *tool, const json_t *arguments)
+/* NOLINTNEXTLINE(misc-no-recursion): decoded schemas have at most PAYLOAD_DEPTH_MAX levels */
+json_t *mcp_header_schema(const json_t *schema)
 {
-	json_t *properties = json_object_get(json_object_get(tool, "inputSchema"), "properties");
+	const char *label = json_opt_str(schema, "x-mcp-header");
+	json_t *kept = NULL;
+	const char *name;
+	json_t *property;
+
+	json_object_foreach (json_object_get(schema, "properties"), name, property) {
+		json_t *reduced = mcp_header_schema(property);
+
+		if (reduced == NULL)
+			continue;
+		if (kept == NULL)
+			kept = json_object();
+		(void)json_object_set_new(kept, name, reduced);
+	}
+	if (!is_header_name(label))
+		label = NULL;
+	if (label == NULL && kept == NULL)
+		return NULL;
+	return json_pack("{s:O*, s:s*, s:o*}", "type", json_object_get(schema, "type"),
+	                 "x-mcp-header", label, "properties", kept);
+}
+
+/* Append to params what `value` contributes under a result of mcp_header_schema(). */
+/* NOLINTNEXTLINE(misc-no-recursion): as deep as that schema */
+static bool collect_params(const json_t *schema, json_t *value, json_t *params)
+{
+	json_t *label = json_object_get(schema, "x-mcp-header");
+	json_t *properties = json_object_get(schema, "properties");
 	json_auto_t *members = NULL;
 	const char *name;
 	json_t *property;
 
-	json_object_foreach (properties, name, property) {
-		const char *label = json_opt_str(property, "x-mcp-header");
-		char *field;
-
-		if (label == NULL ||
-		    strspn(label, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
-		                  "!#$%&'*+-.^_`|~") != strlen(label))
-			continue;
-		if (members == NULL)
-			members = mcp_header_arguments(arguments);
-		if (members == NULL)
-			return;
-		field = xasprintf("Mcp-Param-%s", label);
-		append_param_header(b, field, json_object_get(members, name));
-		free(field);
+	if (payload_type(value) == JSON_NULL || payload_type(value) == JSON_ARRAY)
+		return true;
+	if (!payload_is_object(value)) {
+		if (label != NULL)
+			(void)json_array_append_new(
+			    params, json_pack("{s:O, s:O}", "name", label, "value", value));
+		return true;
 	}
+	if (properties == NULL)
+		return true;
+	members = decode_members(value);
+	if (members == NULL)
+		return false;
+	json_object_foreach (properties, name, property) {
+		if (!collect_params(property, json_object_get(members, name), params))
+			return false;
+	}
+	return true;
+}
+
+bool mcp_header_params(const json_t *tool, json_t *arguments, json_t **ret)
+{
+	json_auto_t *schema = mcp_header_schema(json_object_get(tool, "inputSchema"));
+
+	*ret = schema == NULL ? NULL : json_array();
+	return schema == NULL || collect_params(schema, arguments, *ret);
+}
+
+static void append_param_header(struct buf *b, const json_t *param)
+{
+	const json_t *value = json_object_get(param, "value");
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	if (payload_type(value) == JSON_STRING)
+		buf_bytes(&text, payload_text(value), json_string_length(value));
+	else
+		rpc_put_value(&text, value);
+	if (buf_text(&text) == NULL)
+		return;
+	buf_printf(b, "Mcp-Param-");
+	mcp_header_append(b, json_get_str(param, "name"), buf_text(&text));
+}
+
+static void append_param_headers(struct buf *b, const json_t *tool, json_t *arguments)
+{
+	json_auto_t *params = NULL;
+
+	if (!mcp_header_params(tool, arguments, &params))
+		return;
+	for (size_t i = 0; i < json_array_size(params); i++)
+		append_param_header(b, json_array_get(params, i));
 }
 
 bool mcp_requires_name_header(const struct rpc_message *message, const char **ret)
@@ -107,9 +163,11 @@ bool mcp_requires_name_header(const struct rpc_message *message, const char **re
 	static const struct {
 		const char *method;
 		const char *name;
-	} named[] = {{"tools/call", "name"},     {"prompts/get", "name"},
-	             {"resources/read", "uri"},  {"tasks/get", "taskId"},
-	             {"tasks/update", "taskId"}, {"tasks/cancel", "taskId"}};
+	} named[] = {{"tools/call", "name"},       {"prompts/get", "name"},
+	             {"resources/read", "uri"},    {"tasks/get", "taskId"},
+	             {"tasks/update", "taskId"},   {"tasks/cancel", "taskId"},
+	             {"events/poll", "name"},      {"events/stream", "name"},
+	             {"events/subscribe", "name"}, {"events/unsubscribe", "name"}};
 
 	for (size_t i = 0; i < ARRAY_LEN(named); i++) {
 		if (strcmp(named[i].method, message->method) != 0)
@@ -123,15 +181,10 @@ bool mcp_requires_name_header(const struct rpc_message *message, const char **re
 void mcp_header_index_tool(json_t *tools, json_t *tool)
 {
 	const char *name = definition_name(tool, "name");
-	json_t *input = json_object_get(tool, "inputSchema");
-	const char *key;
-	json_t *property;
+	json_auto_t *schema = mcp_header_schema(json_object_get(tool, "inputSchema"));
 
-	json_object_foreach (json_object_get(input, "properties"), key, property) {
-		if (json_object_get(property, "x-mcp-header") != NULL &&
-		    json_object_get(tools, name) == NULL)
-			(void)json_object_set_new(tools, name, footprint_compact(tool));
-	}
+	if (schema != NULL && json_object_get(tools, name) == NULL)
+		(void)json_object_set_new(tools, name, footprint_compact(tool));
 }
 
 /* Few tools ask for headers, so the others are not decoded. */

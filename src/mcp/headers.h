@@ -10,8 +10,8 @@
 /* Return true if value can be sent in a header without encoding: it is printable ASCII, has no
  * leading or trailing space, and does not start with "=?base64?". */
 bool mcp_header_value_is_safe(const char *value);
-/* Append value to b, Base64-encoding it if it is not safe in a header (MCP 2026-07-28, Streamable
- * HTTP, "Value Encoding"). No two values yield the same text. */
+/* Append value to b, Base64-encoding it if it is empty or not safe in a header (MCP 2026-07-28,
+ * Streamable HTTP, "Value Encoding"). No two values yield the same text. */
 void mcp_header_append_value(struct buf *b, const char *value);
 /* Append "Name: value\n" to b, with the value encoded in the same way. */
 void mcp_header_append(struct buf *b, const char *name, const char *value);
@@ -28,9 +28,14 @@ void mcp_header_index_tool(json_t *tools, json_t *tool);
  * from tools/list. */
 void mcp_header_append_metadata(struct buf *b, const struct rpc_message *message,
                                 const json_t *tools);
-/* Decode the top level of a call's arguments for use in Mcp-Param headers. Strings are decoded;
- * containers and unusual numbers stay opaque. Returns a new reference, or NULL if arguments is
- * NULL, has too many members, or has a duplicate key, which would make a header ambiguous. */
-json_t *mcp_header_arguments(const json_t *arguments);
+/* Return a new schema with only the properties, at any depth, that x-mcp-header marks with a valid
+ * name, and only their types and marks. Returns NULL if there is none. */
+json_t *mcp_header_schema(const json_t *schema);
+/* Store in *ret the Mcp-Param headers of a call: an array of {"name", "value"}, without the prefix
+ * in the name, or NULL if the tool has none. Only strings, numbers and booleans get a header.
+ * arguments may be opaque or NULL. Returns false if an object that holds such an argument has too
+ * many members, or a duplicate key, which would make the header ambiguous. The caller releases
+ * *ret in any case. */
+bool mcp_header_params(const json_t *tool, json_t *arguments, json_t **ret);
 
 #endif

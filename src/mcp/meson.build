@@ -1,6 +1,6 @@
 # JSON-RPC, MCP messages, JSON Schema and the catalog.
 mcp_src = files('ambiguity.c', 'apps.c', 'capabilities.c', 'case_fold.c',
-  'catalog.c', 'catalog_view.c', 'definition.c', 'effect.c',
+  'catalog.c', 'catalog_view.c', 'definition.c', 'effect.c', 'events.c',
   'footprint.c', 'headers.c', 'jsonrpc.c', 'list_hash.c', 'upstream_lists.c',
   'note.c', 'outline.c', 'params.c', 'payload.c', 'protocol.c',
   'path_traversal.c', 'resume_token.c', 'schema.c', 'schema_analysis.c', 'schema_lint.c',

@@ -16,7 +16,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'diagnostics/verdict.c', 'outcomes.c',
   'diagnostics/output.c', 'diagnostics/output_log.c', 'instance/assignment.c', 'instance/calls.c', 'instance/companion.c',
   'instance/credential.c', 'instance/instance.c', 'instance/isolation.c', 'instance/lists.c',
-  'instance/handover.c', 'instance/home_use.c', 'home_processes.c', 'instance/throttle.c',
+  'instance/handover.c', 'instance/hidden_tasks.c', 'instance/home_use.c', 'home_processes.c', 'instance/throttle.c',
   'instance/memory.c', 'instance/remote_session.c', 'instance/schedule.c', 'instance/state_loss.c',
   'instance/state.c', 'instance/subscriptions.c', 'process/confinement.c', 'process/pool.c',
   'process/eviction.c', 'process/hung_paths.c', 'process/path_warnings.c', 'process/quotas.c',

@@ -266,6 +266,7 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 	upstream_backoff_reset(&old->backoff);
 	old->needs_probe = old->discover_is_fatal = old->has_listed = old->program_found = false;
 	old->companion = COMPANION_UNDECIDED;
+	old->hidden_tasks = HIDDEN_TASKS_UNSEEN;
 	old->sessionless_wanted_ms = old->lister_ms = 0;
 	old->lists_only_for_users = old->is_catalog_outlined = false;
 	upstream_retire_instances(old, has_same_url);

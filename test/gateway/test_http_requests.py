@@ -16,7 +16,15 @@ from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp_client import SESSIONLESS
 
-SCHEMA = {"type": "object", "properties": {"repo": {"type": "string", "x-mcp-header": "repo"}}}
+TARGET = {"type": "object", "properties": {"team": {"type": "string", "x-mcp-header": "team"}}}
+SCHEMA = {
+    "type": "object",
+    "properties": {"repo": {"type": "string", "x-mcp-header": "repo"}, "target": TARGET},
+}
+EVENTS = [
+    {"name": "tick", "delivery": ["webhook", "push", "poll"], "description": "Each second"},
+    {"name": "alarm", "delivery": ["push"]},
+]
 POOLED = 16
 
 
@@ -57,8 +65,11 @@ class StrictHandler(Handler):
             "tools/call": {
                 "content": [{"type": "text", "text": self.headers.get("Mcp-Param-repo", "none")}]
             },
+            "events/list": {"events": EVENTS, "nextCursor": "2"},
         }.get(method)
-        if "id" not in message:
+        if "firewall" in arguments:
+            self.respond(403, b"\n<html>Request blocked</html>")
+        elif "id" not in message:
             self.respond(202)
         elif "private" in arguments:
             self.respond(401, WWW_Authenticate=f'Bearer resource_metadata="{server.url}"')
@@ -95,6 +106,55 @@ def test_first_call_mirrors_arguments(server):
         server.may_list.clear()
         for name in "alice", "bob", "carol":
             assert team.User(lab.nodes[0], name).initialize().call("up_write", repo=name) == name
+
+
+def test_requests_of_2026_07_28(server):
+    """empty and nested arguments and polls have their headers, and only polling is offered for events"""
+    with Gateway(up={"url": server.url}) as lab:
+        alice = team.User(lab.serve("up").nodes[0], "alice")
+        client = team.User(lab.nodes[0], "bob").at(path="/mcp/up").initialize()
+
+        def sent(method):
+            return [headers for name, headers in server.received if name == method][-1]
+
+        client.call("write", repo="", target={"team": "core"})
+        assert sent("tools/call")["Mcp-Param-repo"] == "=?base64??="
+        assert sent("tools/call")["Mcp-Param-team"] == "core"
+
+        def check(arguments, **headers):
+            message = alice.prepare("tools/call", name="up_write", arguments=arguments)
+            marks = {f"Mcp-Param-{name}": value for name, value in headers.items()}
+            response = alice.send("POST", message, headers={**alice.headers_for(message), **marks})
+            return sse.last_message(response).get("error", {}).get("code")
+
+        assert (
+            check({"repo": "", "target": {"team": "core"}}, repo="=?base64??=", team="core") is None
+        )
+        assert check({"repo": None, "target": None}) is None
+        assert check({"target": {"team": "core"}}, team="other") == -32020
+        assert check({"target": {"team": "core"}}) == -32020
+
+        client.post("events/poll", name="tick").read()
+        assert sent("events/poll")["Mcp-Name"] == "tick"
+        listed = client.request("events/list")["result"]
+        assert listed == {"events": [{**EVENTS[0], "delivery": ["poll"]}], "nextCursor": "2"}
+
+        blocked = client.call("write", firewall=True)
+        assert "HTTP 403: the response is a web page, so a firewall" in blocked
+        assert "credentials" not in blocked
+
+
+class StringIdHandler(StrictHandler):
+    def answer(self, message, result):
+        super().answer({**message, "id": str(message["id"])}, result)
+
+
+def test_ids_as_strings(server):
+    """a server that answers the request 1 with the ID "1" works, as it does on stdio"""
+    server.RequestHandlerClass = StringIdHandler
+    with Gateway(up={"url": server.url}) as lab:
+        alice = team.User(lab.serve("up").nodes[0], "alice").initialize()
+        assert alice.call("up_write", repo="docs") == "docs"
 
 
 class OverlapHandler(StrictHandler):

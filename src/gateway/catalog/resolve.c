@@ -293,9 +293,7 @@ static bool may_pass_through(const struct provider *upstream, const char *method
 	         upstream_has_filter(upstream, CATALOG_RESOURCE));
 }
 
-/* The upstream would deliver a webhook (MCP Events) directly, past the rules, the policy hook and
- * the audit log, and would not learn that its user has lost access. The events of a stream would be
- * dropped, like all unknown notifications. */
+/* mcp/events.h explains why these methods are refused. */
 static bool subscribes_to_events(const char *method)
 {
 	static const char *const subscribing[] = {"events/subscribe", "events/stream"};

@@ -120,7 +120,7 @@ static bool header_equals_base64(const struct http_text *header, const char *tex
 		return false;
 	digits = (struct bytes_view){(const uint8_t *)header->at + skip, header->len - skip - 2};
 	return base64_decode(digits, &decoded) == ST_OK && buf_text(&decoded) != NULL &&
-	       decoded.len == strlen(text) && memcmp(decoded.base, text, decoded.len) == 0;
+	       decoded.len == strlen(text) && strcmp(buf_text(&decoded), text) == 0;
 }
 
 /* Check that the MCP headers, which proxies use for routing, match the body. Returns an error
@@ -136,6 +136,9 @@ static const char *check_routing_headers(const struct http_head *head,
 		return "MCP-Protocol-Version header must match the version in _meta";
 	if (!header_equals(http_header(head, "mcp-method"), message->method))
 		return "Mcp-Method header must match the method in the body";
+	/* The events extension is experimental, and not all of its clients send the header. */
+	if (name == NULL && strncmp(message->method, "events/", sizeof "events/" - 1) == 0)
+		return NULL;
 	if (mcp_requires_name_header(message, &expected) && !header_equals(name, expected) &&
 	    !header_equals_base64(name, expected))
 		return "Mcp-Name header must match the name or uri in the body";
@@ -222,13 +225,6 @@ static bool validate_request(struct mcp_request *request, const struct http_head
 	return false;
 }
 
-static const char *literal_text(const json_t *value)
-{
-	if (json_is_true(value))
-		return "true";
-	return json_is_false(value) ? "false" : "null";
-}
-
 static bool header_equals_json(const struct http_text *header, const json_t *value)
 {
 	char text[64] = "";
@@ -238,7 +234,7 @@ static bool header_equals_json(const struct http_text *header, const json_t *val
 		return header_equals(header, payload_text(value)) ||
 		       header_equals_base64(header, payload_text(value));
 	if (!payload_number(value, &number))
-		return header_equals(header, literal_text(value));
+		return header_equals(header, json_is_true(value) ? "true" : "false");
 	if (header->len >= sizeof text)
 		return false;
 	memcpy(text, header->at, header->len);
@@ -252,41 +248,28 @@ static bool header_equals_json(const struct http_text *header, const json_t *val
 static const char *check_param_headers(const json_t *headers, const struct rpc_message *message,
                                        const struct catalog_entry *entry)
 {
-	json_t *properties =
-	    json_object_get(json_object_get(entry->definition, "inputSchema"), "properties");
-	const json_t *opaque = json_object_get(message->params, "arguments");
-	json_auto_t *arguments = NULL;
-	const char *error = NULL;
-	const char *name;
-	json_t *property;
+	json_auto_t *params = NULL;
+	const json_t *param;
+	size_t i;
 
-	json_object_foreach (properties, name, property) {
-		const char *label = json_opt_str(property, "x-mcp-header");
+	if (!mcp_header_params(entry->definition, json_object_get(message->params, "arguments"),
+	                       &params))
+		return "Mcp-Param headers cannot be checked: arguments has a duplicate key "
+		       "or too many members";
+	json_array_foreach (params, i, param) {
+		char *field = xasprintf("mcp-param-%s", json_get_str(param, "name"));
 		const json_t *header;
-		const json_t *value;
-		char *field;
 
-		if (label == NULL || opaque == NULL)
-			continue;
-		if (arguments == NULL)
-			arguments = mcp_header_arguments(opaque);
-		if (arguments == NULL)
-			return "Mcp-Param headers cannot be checked: arguments has a duplicate key "
-			       "or too many members";
-		value = json_object_get(arguments, name);
-		if (value == NULL || payload_is_object(value) || payload_type(value) == JSON_ARRAY)
-			continue;
-		field = xasprintf("mcp-param-%s", label);
 		text_lowercase(field);
 		header = json_object_get(headers, field);
 		free(field);
 		if (header == NULL ||
 		    !header_equals_json(
 		        &(struct http_text){json_string_value(header), json_string_length(header)},
-		        value))
-			error = "Mcp-Param header is missing or does not match its argument";
+		        json_object_get(param, "value")))
+			return "Mcp-Param header is missing or does not match its argument";
 	}
-	return error;
+	return NULL;
 }
 
 /* --- Clients and resumption ------------------------------------------------------------------ */

@@ -48,12 +48,14 @@ enum request_kind {
 	REQUEST_CALL,
 	REQUEST_HANDSHAKE,
 	REQUEST_LIST,
-	REQUEST_LISTEN,     /* long-lived subscriptions/listen request */
-	REQUEST_PROBE,      /* checks whether the server also supports MCP 2026-07-28 */
-	REQUEST_PROBE_PING, /* shows whether the server is responsive; may go unanswered */
-	REQUEST_PING,       /* liveness check; any message from the server satisfies it */
-	REQUEST_SUBSCRIBE,  /* resources/subscribe */
-	REQUEST_TASK,       /* polls, updates or cancels the task of a call */
+	REQUEST_LISTEN,        /* long-lived subscriptions/listen request */
+	REQUEST_PROBE,         /* checks whether the server also supports MCP 2026-07-28 */
+	REQUEST_PROBE_PING,    /* shows whether the server is responsive; may go unanswered */
+	REQUEST_PROBE_TASKS,   /* a method of the tasks extension, without its params */
+	REQUEST_PROBE_UNKNOWN, /* shows whether an unknown method gets another error than that */
+	REQUEST_PING,          /* liveness check; any message from the server satisfies it */
+	REQUEST_SUBSCRIBE,     /* resources/subscribe */
+	REQUEST_TASK,          /* polls, updates or cancels the task of a call */
 };
 
 /* A pending JSON-RPC request to an MCP server. */
@@ -181,6 +183,7 @@ static struct client_input_request *client_claim_input_slot(struct mcp_client *c
 static void client_finish_call(struct mcp_client *c, struct request *r, json_t *result,
                                json_t *error);
 static void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result);
+static void start_handshake(struct mcp_client *c, int64_t deadline_ms);
 static bool client_sessionless_applies(const struct mcp_client *c, enum mcp_generation generation);
 static void client_sessionless_add_meta(const struct mcp_client *c, json_t *params);
 static void client_task_prepare(struct request *r);
@@ -806,7 +809,7 @@ static void client_sessionless_note_response(struct mcp_client *c, int64_t now_m
 		return;
 	c->survived_probe = true;
 	probe = client_find_request(c, c->probe_handle);
-	if (probe != NULL) /* the server probably ignores the method */
+	if (probe != NULL && probe->kind == REQUEST_PROBE) /* the server probably ignores it */
 		probe->deadline_ms = now_ms + MCP_CLIENT_PROBE_GRACE_MS;
 }
 
@@ -825,6 +828,33 @@ static void client_sessionless_finish_probe(struct mcp_client *c, int64_t now_ms
 	else if (answered || c->probe == MCP_PROBE_STDIO)
 		c->discovery = answered ? json_false() : json_null();
 	client_finish_handshake(c, now_ms, c->initialize_result);
+}
+
+static void send_late_probe(struct mcp_client *c, int64_t now_ms, enum request_kind kind,
+                            const char *method)
+{
+	c->survived_probe = false;
+	c->probe_handle =
+	    client_start_request(c, kind, method, json_object(), now_ms + c->config.timeout_ms);
+	(void)mcp_client_ping(c, now_ms);
+}
+
+/* A server that knows tasks/update rejects its params. So do some servers for every method that
+ * they do not know, and a second request tells those apart. */
+void mcp_client_probe_tasks(struct mcp_client *c, int64_t now_ms)
+{
+	send_late_probe(c, now_ms, REQUEST_PROBE_TASKS, "tasks/update");
+}
+
+static void continue_tasks_probe(struct mcp_client *c, int64_t now_ms, enum request_kind answered,
+                                 const json_t *error)
+{
+	const json_int_t code = json_get_int(error, "code");
+
+	if (answered == REQUEST_PROBE_TASKS && code == RPC_INVALID_PARAMS)
+		send_late_probe(c, now_ms, REQUEST_PROBE_UNKNOWN, "server/discover");
+	if (answered == REQUEST_PROBE_UNKNOWN && code == RPC_METHOD_NOT_FOUND)
+		(void)client_emit_event(c, CLIENT_EV_HIDDEN_TASKS, NULL);
 }
 
 /* Add the per-request fields of MCP 2026-07-28 to params._meta: protocol version, client info,
@@ -1583,6 +1613,21 @@ static bool has_supported_version(const struct mcp_client *c, json_t *result,
 	return version != MCP_VERSION_NONE && version <= MCP_2025_11_25;
 }
 
+/* Send initialize and return true if the client has opened with server/discover in vain. That
+ * request does not fix the generation of a process. `result` may be NULL. */
+static bool fall_back_to_session(struct mcp_client *c, int64_t now_ms, const json_t *result)
+{
+	const bool has_tasks =
+	    client_sessionless_is_supported(result) &&
+	    mcp_declares_tasks_extension(json_object_get(result, "capabilities"));
+
+	if (!c->config.seeks_tasks || has_tasks)
+		return false;
+	c->config.seeks_tasks = c->sessionless = false;
+	start_handshake(c, now_ms + c->config.timeout_ms);
+	return true;
+}
+
 static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json_t *result,
                                       const json_t *error)
 {
@@ -1591,6 +1636,8 @@ static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json
 	const enum mcp_version v =
 	    version == NULL ? MCP_VERSION_NONE : mcp_version_parse(version, strlen(version));
 
+	if (fall_back_to_session(c, now_ms, result))
+		return;
 	if (c->config.resume_after_id != 0 && !client_sessionless_probe(c, now_ms, NULL))
 		client_finish_handshake(c, now_ms, c->initialize_result);
 	if (c->config.resume_after_id != 0 ||
@@ -1677,6 +1724,8 @@ static void complete_request(struct mcp_client *c, int64_t now_ms, struct reques
 		client_handle_list_page(c, now_ms, list, result, error);
 	else if (kind == REQUEST_PROBE)
 		client_sessionless_finish_probe(c, now_ms, result, error);
+	else if (kind == REQUEST_PROBE_TASKS || kind == REQUEST_PROBE_UNKNOWN)
+		continue_tasks_probe(c, now_ms, kind, error);
 	else if (kind == REQUEST_LISTEN)
 		client_sessionless_handle_listen_end(c, now_ms, error);
 	else if (kind == REQUEST_PING)
@@ -1696,6 +1745,14 @@ uint64_t mcp_client_read_own_id(const json_t *id)
 	    strspn(text, "0123456789") == json_string_length(id))
 		number = strtod(text, NULL);
 	return number >= 1 && number < 1e15 && number == floor(number) ? (uint64_t)number : 0;
+}
+
+bool mcp_client_id_answers(const json_t *echoed, const json_t *sent)
+{
+	const uint64_t number = json_is_integer(sent) ? mcp_client_read_own_id(sent) : 0;
+
+	return json_equal(echoed, sent) == 1 ||
+	       (number != 0 && number == mcp_client_read_own_id(echoed));
 }
 
 /* Fail the request with this JSON-RPC ID, if it is pending, because its response is unusable. */
@@ -2320,7 +2377,8 @@ static void handle_internal_timeout(struct mcp_client *c, int64_t now_ms, struct
 			client_notify(c, "notifications/cancelled",
 			              json_pack("{s:I}", "requestId", (json_int_t)r->id));
 		complete_request(c, now_ms, r, NULL, NULL);
-	} else if (r->kind == REQUEST_PROBE_PING) {
+	} else if (r->kind == REQUEST_PROBE_PING || r->kind == REQUEST_PROBE_TASKS ||
+	           r->kind == REQUEST_PROBE_UNKNOWN) {
 		client_free_request(c, r);
 	} else if (r->kind == REQUEST_TASK) {
 		cancel_request(c, r);
@@ -2417,7 +2475,7 @@ struct mcp_client *mcp_client_new(const struct mcp_client_config *config, int64_
 	c->subscriptions = json_object();
 	json_incref(config->capabilities);
 	c->last_id = config->resume_after_id;
-	c->sessionless = config->skips_initialize;
+	c->sessionless = config->skips_initialize || config->seeks_tasks;
 	if (config->resume_after_id == 0)
 		start_handshake(c, now_ms + config->timeout_ms);
 	return c;

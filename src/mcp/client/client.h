@@ -60,6 +60,7 @@ enum mcp_client_event_type {
 	CLIENT_EV_INPUT_REQUEST,    /* request is its handle; value has "method" and "params" */
 	CLIENT_EV_RESOURCE_UPDATED, /* value is the URI of the resource */
 	CLIENT_EV_NOTIFICATION,     /* any other notification; value has "method" and "params" */
+	CLIENT_EV_HIDDEN_TASKS,     /* see mcp_client_probe_tasks() */
 	CLIENT_EV_INVALID_LINE,     /* reason is the start of a line that is not JSON-RPC */
 	CLIENT_EV_FAILED,           /* the client failed permanently; see reason */
 };
@@ -108,6 +109,9 @@ struct mcp_client_config {
 	uint64_t resume_after_id;
 	/* Begin with server/discover instead of initialize, and use only 2026-07-28. */
 	bool skips_initialize;
+	/* Begin with server/discover too, but continue with initialize unless the server has the
+	 * tasks extension. If it has, treat it as a server that has only 2026-07-28. */
+	bool seeks_tasks;
 	/* The handshake fails if its result lists this ID (mcp/gateway_ids.h). It is borrowed for
 	 * the lifetime of the client, and may be NULL, or empty until it is known. */
 	const char *gateway_id;
@@ -249,6 +253,10 @@ bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms);
 void mcp_client_set_stateless_http(struct mcp_client *c);
 /* Choose how to probe the server. Call before feeding the response to initialize. */
 void mcp_client_set_probe(struct mcp_client *c, enum mcp_probe probe);
+/* Ask a stdio server with a session whether it has the tasks extension, which it can neither
+ * declare nor serve there. CLIENT_EV_HIDDEN_TASKS follows if it seems so. Nothing waits for the
+ * answer. The client must be ready. */
+void mcp_client_probe_tasks(struct mcp_client *c, int64_t now_ms);
 /* Return whether the client has sent a probe, and the server has responded to nothing later. */
 bool mcp_client_is_probing(const struct mcp_client *c);
 /* Return what a ready client knows about the server, borrowed: the result of server/discover if it
@@ -262,6 +270,10 @@ void mcp_client_roots_changed(struct mcp_client *c);
 /* Return the number in an ID or progress token that this client issued, or 0. Some servers echo 7
  * as 7.0 or "7", which the official clients accept. */
 uint64_t mcp_client_read_own_id(const json_t *id);
+/* Return whether a response with the ID `echoed` answers the request with the ID `sent`, by the
+ * same rule. The bridge sends the IDs of its own client, and those that are strings match exactly.
+ */
+bool mcp_client_id_answers(const json_t *echoed, const json_t *sent);
 
 /* Return the heap bytes that the client keeps of its server's messages: the handshake, unfinished
  * lists, and the state of calls and tasks. Events are not counted, so drain them first. */

@@ -642,7 +642,7 @@ static bool match_response(struct mcp_http *h, struct http_message *m, json_t *v
 	const char *rule;
 
 	if (http_message_is_settled(m) || rpc_decode(value, &rpc, &rule) != ST_OK ||
-	    rpc.kind != RPC_RESPONSE || json_equal(rpc.id, m->id) != 1)
+	    rpc.kind != RPC_RESPONSE || !mcp_client_id_answers(rpc.id, m->id))
 		return false;
 	m->phase = MESSAGE_DONE;
 	m->done_ms = h->now_ms;

@@ -14,6 +14,16 @@
 #define WHITESPACE      " \t\r\n"
 #define CREDENTIAL_KEYS "\"headers\", \"tokenFile\" or \"oauth\""
 
+static bool is_markup(struct bytes_view body)
+{
+	size_t start = 0;
+
+	while (start < body.len &&
+	       memchr(WHITESPACE, body.at[start], sizeof WHITESPACE - 1) != NULL)
+		start++;
+	return start < body.len && body.at[start] == '<';
+}
+
 static const char *likely_cause(const struct http_error *error)
 {
 	if (error->code == 401 && error->anonymous)
@@ -26,6 +36,9 @@ static const char *likely_cause(const struct http_error *error)
 		return error->names_login ? ": the upstream rejected the configured credentials; "
 		                            "it expects an OAuth access token"
 		                          : ": the upstream rejected the configured credentials";
+	if (error->code == 403 && is_markup(error->body))
+		return ": the response is a web page, so a firewall or proxy in front of the "
+		       "upstream may have blocked this request";
 	if (error->code == 403)
 		return error->anonymous ? ": access is denied, and no credentials are configured"
 		                        : ": the configured credentials do not permit this request";
@@ -47,7 +60,7 @@ static void describe(const struct http_error_redactor *redactor, const struct ht
 	for (len = strlen(excerpt); len > 0 && strchr(WHITESPACE, excerpt[len - 1]) != NULL; len--)
 		excerpt[len - 1] = '\0';
 	start = excerpt + strspn(excerpt, WHITESPACE);
-	if (*start != '\0' && *start != '<') {
+	if (*start != '\0' && !is_markup(error->body)) {
 		buf_printf(&text, "%s", cause[0] == '\0' ? ": " : ". Response: ");
 		printable_one_line(&text, start);
 	}
@@ -97,11 +110,9 @@ void http_error_suggest_transport(const struct http_error_redactor *redactor, un
 bool http_error_has_id(struct bytes_view body, const json_t *id)
 {
 	json_auto_t *envelope = rpc_parse_envelope(body.at, body.len);
-	const json_t *found = json_object_get(envelope, "id");
-	const uint64_t number = mcp_client_read_own_id(found);
 	/* If the body cannot be decoded, assume that it does. */
-	const bool matches = envelope == NULL || json_equal(found, id) == 1 ||
-	                     (number != 0 && number == mcp_client_read_own_id(id));
+	const bool matches =
+	    envelope == NULL || mcp_client_id_answers(json_object_get(envelope, "id"), id);
 
 	return id != NULL && matches;
 }

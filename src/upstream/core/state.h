@@ -90,6 +90,14 @@ enum companion_state {
 	COMPANION_NONE,
 };
 
+/* Whether a stdio upstream has tasks only in 2026-07-28 (upstream/instance/hidden_tasks.h). */
+enum hidden_tasks {
+	HIDDEN_TASKS_UNSEEN,
+	HIDDEN_TASKS_LIKELY,
+	HIDDEN_TASKS_FOUND,
+	HIDDEN_TASKS_NONE,
+};
+
 enum { UPSTREAM_OWNER_BUCKETS = 256 };
 
 /* One MCP server behind the gateway. */
@@ -105,7 +113,7 @@ struct upstream {
 	bool installing;        /* its processes have to wait for its package */
 	bool stateless_http;    /* its last handshake over HTTP created no session */
 	bool offers_streams;    /* it has accepted a GET stream from this node */
-	bool discover_is_fatal; /* its process exited or hung when sent server/discover */
+	bool discover_is_fatal; /* its process exited or hung when it was probed */
 	bool lists_fetched;     /* this node fetched the lists from the upstream itself */
 	int64_t refreshed_ms;   /* when the lists were last requested */
 	uint32_t conflicts;     /* catalog entries that another source takes precedence over */
@@ -148,6 +156,7 @@ struct upstream {
 	bool pins_reviewed;   /* by pin_review_poll(), since the lists or the pins last changed */
 	json_t *logged_hints; /* names of the tools whose hint was logged; owned; may be NULL */
 
+	enum hidden_tasks hidden_tasks;
 	enum companion_state companion;
 	int64_t sessionless_wanted_ms; /* when a 2026-07-28 client first used the catalog; 0 if none
 	                                  has */

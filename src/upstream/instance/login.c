@@ -5,6 +5,7 @@
 #include "auth/upstream_oauth/challenge.h"
 #include "mcp/capabilities.h"
 #include "mcp/catalog.h"
+#include "mcp/headers.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/config/config.h"
@@ -174,11 +175,13 @@ static json_t *outline_tool(const json_t *tool)
 	const char *name;
 	json_t *value;
 
-	json_object_foreach (json_object_get(schema, "properties"), name, value)
-		(void)json_object_set_new(properties, name,
-		                          json_pack("{s:O*, s:O*}", "type",
-		                                    json_object_get(value, "type"), "x-mcp-header",
-		                                    json_object_get(value, "x-mcp-header")));
+	json_object_foreach (json_object_get(schema, "properties"), name, value) {
+		json_t *outline = mcp_header_schema(value);
+
+		if (outline == NULL)
+			outline = json_pack("{s:O*}", "type", json_object_get(value, "type"));
+		(void)json_object_set_new(properties, name, outline);
+	}
 	json_object_foreach (json_object_get(tool, "annotations"), name, value) {
 		if (json_is_boolean(value))
 			(void)json_object_set(hints, name, value);

@@ -1,4 +1,4 @@
-"""A stdio server of 2025-11-25 that mishandles server/discover in the way that its argument names."""
+"""A stdio server of 2025-11-25 that mishandles the methods of 2026-07-28 in the way that its argument names."""
 
 import signal
 import sys
@@ -34,4 +34,4 @@ def respond(request):
         request.reply(RESULTS.get(request.method))
 
 
-serve({"server/discover": discover}, default=respond)
+serve({"server/discover": discover, "tasks/update": discover}, default=respond)

@@ -27,12 +27,19 @@ struct fixture {
 static void trace_event(struct buf *b, const struct mcp_client_event *e)
 {
 	static const char *const names[] = {
-	    [CLIENT_EV_READY] = "ready",        [CLIENT_EV_LISTS] = "lists",
-	    [CLIENT_EV_RESULT] = "answers",     [CLIENT_EV_ERROR] = "refuses",
-	    [CLIENT_EV_PROGRESS] = "progress",  [CLIENT_EV_LOG] = "logs",
-	    [CLIENT_EV_INPUT_REQUEST] = "asks", [CLIENT_EV_RESOURCE_UPDATED] = "updates",
-	    [CLIENT_EV_INVALID_LINE] = "noise", [CLIENT_EV_FAILED] = "failed",
-	    [CLIENT_EV_REQUEST_LOST] = "lost",  [CLIENT_EV_NOTIFICATION] = "notifies",
+	    [CLIENT_EV_READY] = "ready",
+	    [CLIENT_EV_LISTS] = "lists",
+	    [CLIENT_EV_RESULT] = "answers",
+	    [CLIENT_EV_ERROR] = "refuses",
+	    [CLIENT_EV_PROGRESS] = "progress",
+	    [CLIENT_EV_LOG] = "logs",
+	    [CLIENT_EV_INPUT_REQUEST] = "asks",
+	    [CLIENT_EV_RESOURCE_UPDATED] = "updates",
+	    [CLIENT_EV_HIDDEN_TASKS] = "hidden tasks",
+	    [CLIENT_EV_INVALID_LINE] = "noise",
+	    [CLIENT_EV_FAILED] = "failed",
+	    [CLIENT_EV_REQUEST_LOST] = "lost",
+	    [CLIENT_EV_NOTIFICATION] = "notifies",
 	    [CLIENT_EV_TASK] = "task",
 	};
 
