@@ -277,5 +277,5 @@ def test_rollout_guard(kubernetes, values, guarded):
     outside = [one["kind"] for one in objects if "namespace" not in one["metadata"]]
     policy = ["ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"]
     assert outside == (policy if guarded else [])
-    strategy = find_object("StatefulSet", "gw", objects)["spec"]["updateStrategy"]
+    strategy = find_object("StatefulSet", "gw-erlmcp", objects)["spec"]["updateStrategy"]
     assert strategy.get("rollingUpdate") == ({"partition": 0} if guarded else None)
