@@ -161,6 +161,10 @@ CHECKED enum status consensus_propose(struct consensus *c, uint64_t tag, const u
  * another one, so that they share a commit. Later commands still follow it in the log. */
 void consensus_defer_proposal(struct consensus *c);
 
+/* Note that no member waits to apply the command that consensus_propose() has just accepted.
+ * consensus_announce_commit() skips an entry that has only such commands. */
+void consensus_quiet_proposal(struct consensus *c);
+
 /* Submit the pending batch of proposed commands, if any, to Raft as one log entry. */
 void consensus_flush(struct consensus *c);
 /* Submit the pending batch of commands unless group commit delays it. Call once per event loop

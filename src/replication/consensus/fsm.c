@@ -140,6 +140,8 @@ void inflight_poll(struct consensus *c)
 		fail_proposals(c, c->batch.tags, c->batch.n, ST_NOT_LEADER);
 		c->batch.n = 0;
 	}
+	if (c->raft.state != RAFT_LEADER)
+		c->announcement.quiet_first = c->announcement.quiet_last = 0;
 	free_retired(c);
 }
 
@@ -480,7 +482,7 @@ enum status consensus_propose(struct consensus *c, uint64_t tag, const uint8_t *
 	}
 	if (b->n == 0) {
 		b->started_us = c->ops.now_us(c->ops.arg);
-		b->n_deferred = 0;
+		b->n_deferred = b->n_quiet = 0;
 		buf_reset(&b->bytes);
 		buf_u32(&b->bytes, (uint32_t)BATCH_VERSION << 24);
 	}
@@ -501,6 +503,19 @@ void consensus_defer_proposal(struct consensus *c)
 {
 	assert(count_awaited(&c->batch) > 0);
 	c->batch.n_deferred++;
+}
+
+void consensus_quiet_proposal(struct consensus *c)
+{
+	assert(c->batch.n_quiet < c->batch.n);
+	c->batch.n_quiet++;
+}
+
+static void note_quiet_entry(struct commit_announcement *announcement, raft_index index)
+{
+	if (announcement->quiet_last + 1 != index)
+		announcement->quiet_first = index;
+	announcement->quiet_last = index;
 }
 
 /* Encode the batch as the log entry at index, allocated with raft_malloc(). */
@@ -545,6 +560,8 @@ static enum status batch_submit(struct consensus *c)
 		goto err_entry;
 	}
 	assert(f->apply.index == index);
+	if (b->n_quiet == b->n)
+		note_quiet_entry(&c->announcement, index);
 	f->index = index;
 	f->term = c->raft.current_term;
 	f->submitted_us = c->ops.now_us(c->ops.arg);

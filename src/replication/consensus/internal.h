@@ -183,6 +183,9 @@ struct commit_announcement {
 	raft_index commit;   /* commit index at the last call */
 	raft_index released; /* members are notified without further delay up to this index */
 	int64_t due_ms;      /* when `released` advances to `commit` */
+	/* The latest run of entries that have only quiet commands, or 0. */
+	raft_index quiet_first;
+	raft_index quiet_last;
 };
 
 /* The latest successful reply to AppendEntries that this node has sent. */
@@ -231,6 +234,7 @@ struct command_batch {
 	uint64_t *tags;     /* owned array of BATCH_COMMANDS_MAX proposal tags */
 	size_t n;           /* number of commands */
 	size_t n_deferred;  /* of those; see consensus_defer_proposal() */
+	size_t n_quiet;     /* of those; see consensus_quiet_proposal() */
 	int64_t started_us; /* time at which the first command was added */
 };
 

@@ -277,12 +277,15 @@ void consensus_expedite_commit(struct consensus *c, const char *name)
 void consensus_announce_commit(struct consensus *c)
 {
 	struct commit_announcement *a = &c->announcement;
+	raft_index commit = c->raft.commit_index;
 
 	assert(c->depth == 0);
 	if (!c->started || c->closing || c->failed || c->raft.state != RAFT_LEADER)
 		return;
-	if (a->commit != c->raft.commit_index) {
-		a->commit = c->raft.commit_index;
+	if (a->quiet_first != 0 && commit >= a->quiet_first && commit <= a->quiet_last)
+		commit = a->quiet_first - 1;
+	if (a->commit != commit) {
+		a->commit = commit;
 		a->due_ms = consensus_now_ms(c) + COMMIT_LINGER_MS;
 	} else if (a->released < a->commit && consensus_now_ms(c) >= a->due_ms) {
 		a->released = a->commit;

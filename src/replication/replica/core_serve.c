@@ -58,8 +58,8 @@ static void reply_to_read(struct core *c, const struct requester *to, enum statu
 
 /* Propose a command and stamp it with the leader's log clock, regardless of which node received it
  * (see log_clock.h). */
-static enum status propose_with_timestamp(struct core *c, const struct proposal *p,
-                                          const uint8_t *bytes, size_t len)
+static enum status propose_with_timestamp(struct core *c, struct proposal *p, const uint8_t *bytes,
+                                          size_t len)
 {
 	uint8_t *proposed;
 	enum status st;
@@ -73,6 +73,10 @@ static enum status propose_with_timestamp(struct core *c, const struct proposal 
 	command_stamp_time(proposed, core_log_ms(c), c->ops.wall_ms(c->ops.arg));
 	if (command_is_deferrable(bytes, len))
 		consensus_defer_proposal(c->consensus);
+	if (command_is_quiet(bytes, len))
+		consensus_quiet_proposal(c->consensus);
+	else
+		p->is_read_back = command_type_of(bytes) == COMMAND_APPEND;
 	return ST_OK;
 }
 
@@ -94,7 +98,6 @@ void core_propose(struct core *c, const struct requester *from, const uint8_t *b
 		reply_to_write(c, from, ST_BUSY, 0, NULL, 0);
 		return;
 	}
-	p->appends_event = command_type_of(bytes) == COMMAND_APPEND;
 	st = propose_with_timestamp(c, p, bytes, len);
 	if (st != ST_OK) {
 		reply_to_write(c, from, st, 0, NULL, 0);
@@ -118,7 +121,7 @@ void core_on_proposal_done(void *arg, uint64_t tag, enum status st, uint64_t ind
 	struct proposal *p = (struct proposal *)(uintptr_t)tag;
 
 	/* The owner of a call reads its journal back before it goes on. */
-	if (st == ST_OK && p->appends_event && !p->from.local)
+	if (st == ST_OK && p->is_read_back && !p->from.local)
 		consensus_expedite_commit(c->consensus, p->from.peer);
 	if (st == ST_OK && quorum_exceeds_majority(c)) {
 		if (leader_pending_add_reply(&c->pending, &p->from, c->view.term, index,

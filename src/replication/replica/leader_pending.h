@@ -28,7 +28,7 @@ struct requester {
 struct proposal {
 	struct queue link;
 	struct requester from;
-	bool appends_event; /* the command appends to a stream */
+	bool is_read_back; /* the command appends to a stream, and is not quiet */
 };
 
 /* A reply that is withheld until a quorum confirms this node's leadership. */

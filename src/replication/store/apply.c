@@ -106,6 +106,12 @@ static enum status cache_result(struct store *s, const struct command *cmd, cons
 	return dedup_add(&s->by_origin, key, ORIGIN_KEY_BYTES, result, len);
 }
 
+static bool needs_version_0_12(const struct command_header *head)
+{
+	return head->is_quiet || (head->guards & GUARD_LAST_EVENT) != 0 ||
+	       head->lifetime.kind == LIFETIME_FINAL_EXPENDABLE;
+}
+
 /* Return whether the state version rules out this command. Only upgrades are accepted before the
  * first upgrade. An upgrade is too new only on a node that supports fewer versions than its
  * peers. */
@@ -113,6 +119,8 @@ static bool is_version_unsupported(struct store *s, const struct command *cmd)
 {
 	const uint64_t version = cmd->fields.numbers[0];
 
+	if (s->version < STATE_VERSION_0_12 && needs_version_0_12(&cmd->head))
+		return true;
 	if (cmd->head.lifetime.kind != LIFETIME_NONE)
 		return s->version < STATE_VERSION_LIFETIMES;
 	if (cmd->type != COMMAND_UPGRADE)

@@ -66,8 +66,10 @@ static enum status decode_lifetime(struct cursor *c, unsigned flags, struct life
 	if ((flags & FLAG_LIFETIME) == 0)
 		return ST_OK;
 	if (cursor_u8(c, &kind) != ST_OK || kind == LIFETIME_NONE || kind >= LIFETIME_KINDS ||
-	    cursor_u64(c, &ret->value) != ST_OK || ret->value == 0 ||
-	    (kind < LIFETIME_EXPENDABLE && ret->value > LIFETIME_MAX_MS))
+	    cursor_u64(c, &ret->value) != ST_OK || ret->value == 0)
+		return ST_MALFORMED;
+	if (kind != LIFETIME_EXPENDABLE && kind != LIFETIME_DISPOSABLE &&
+	    ret->value > LIFETIME_MAX_MS)
 		return ST_MALFORMED;
 	ret->kind = (enum lifetime_kind)kind;
 	return ST_OK;
@@ -81,17 +83,20 @@ static enum status decode_header(struct cursor *c, struct command_header *h)
 
 	if (st != ST_OK || cursor_u8(c, &flags) != ST_OK)
 		return ST_MALFORMED;
-	if ((flags & ~(GUARD_EPOCH | GUARD_PRINCIPAL | both | FLAG_UPLOAD | FLAG_LIFETIME)) != 0)
-		return ST_UNSUPPORTED;
 	if ((flags & both) == both)
 		return ST_MALFORMED;
-	h->guards = flags & (GUARD_EPOCH | GUARD_PRINCIPAL);
+	h->guards = flags & (GUARD_EPOCH | GUARD_PRINCIPAL | GUARD_LAST_EVENT);
+	h->is_quiet = (flags & FLAG_QUIET) != 0;
 	st = decode_guards(c, h);
 	if (st == ST_OK)
 		st = decode_retry(c, flags, h);
 	if (st == ST_OK)
 		st = decode_upload(c, flags, h);
-	return st != ST_OK ? st : decode_lifetime(c, flags, &h->lifetime);
+	if (st == ST_OK)
+		st = decode_lifetime(c, flags, &h->lifetime);
+	if (st == ST_OK && (h->guards & GUARD_LAST_EVENT) != 0)
+		st = cursor_u64(c, &h->last_event);
+	return st;
 }
 
 static enum status decode_string(struct cursor *c, const uint8_t **ret, size_t *ret_len)
@@ -247,6 +252,8 @@ static enum status decode_body(struct cursor *c, struct command *cmd)
 	}
 	if (layouts[cmd->type].body != NULL && layouts[cmd->type].body(c, cmd) != ST_OK)
 		return ST_MALFORMED;
+	if ((cmd->head.guards & GUARD_LAST_EVENT) != 0 && cmd->type != COMMAND_APPEND)
+		return ST_MALFORMED;
 	return upload_ref_is_valid(cmd) && lifetime_is_valid(cmd) ? ST_OK : ST_MALFORMED;
 }
 
@@ -311,6 +318,14 @@ bool command_is_deferrable(const uint8_t *bytes, size_t len)
 
 	return command_decode(bytes, len, &cmd, &fault) == ST_OK &&
 	       cmd.head.lifetime.kind >= LIFETIME_EXPENDABLE;
+}
+
+bool command_is_quiet(const uint8_t *bytes, size_t len)
+{
+	struct parse_error fault;
+	struct command cmd;
+
+	return command_decode(bytes, len, &cmd, &fault) == ST_OK && cmd.head.is_quiet;
 }
 
 uint64_t command_upgrade_version(const uint8_t *bytes, size_t len)

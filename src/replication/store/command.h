@@ -8,7 +8,7 @@
  *             16-byte object ID if command_has_id()
  *   flags     1: u64 epoch; 2: u16 length, principal; 4: u64 client sequence number;
  *             8: u8 length, request ID (excludes 4); 16: 16-byte upload ID, u64 checksum;
- *             32: u8 lifetime kind, u64 value
+ *             32: u8 lifetime kind, u64 value; 64: u64 last event, for APPEND; 128: quiet
  *   CREATE    u64 owner, u64 TTL in ms, texts: information, protocol, capabilities, principal
  *   PUT       precondition (u8 0, or u8 1 and u64 revision), key, text value
  *   UNSET     precondition, key
@@ -36,9 +36,15 @@
 /* Version of the encoding of store commands. */
 enum { COMMAND_VERSION = 1 };
 
-/* Command header flags that indicate which optional fields follow. They share a byte with the
- * GUARD_* bits. */
-enum { FLAG_SEQUENCE = 4, FLAG_REQUEST_ID = 8, FLAG_UPLOAD = 16, FLAG_LIFETIME = 32 };
+/* Command header flags, most of which indicate that an optional field follows. They share a byte
+ * with the GUARD_* bits. */
+enum {
+	FLAG_SEQUENCE = 4,
+	FLAG_REQUEST_ID = 8,
+	FLAG_UPLOAD = 16,
+	FLAG_LIFETIME = 32,
+	FLAG_QUIET = 128,
+};
 
 /* Types of replicated store commands. The values are part of the log format; never renumber
  * them. */
@@ -180,12 +186,15 @@ uint64_t command_value_checksum(const uint8_t *value, size_t len);
 uint64_t command_upgrade_version(const uint8_t *bytes, size_t len);
 
 /* Return true if an encoded command may wait briefly for a later commit. That holds for an append
- * with LIFETIME_EXPENDABLE or LIFETIME_DISPOSABLE, which records that a result has been delivered.
- * A reader that depends on such a command sets ipc_request.barrier. */
+ * that makes an event expendable, which records that a result has been delivered. A reader that
+ * depends on such a command sets ipc_request.barrier. */
 bool command_is_deferrable(const uint8_t *bytes, size_t len);
 
+/* Return command_header.is_quiet of an encoded command, or false if it is malformed. */
+bool command_is_quiet(const uint8_t *bytes, size_t len);
+
 /* Decode one command into *ret, whose pointers will refer to bytes. Returns ST_OK, ST_UNSUPPORTED
- * for an unknown version, type or flag, or ST_MALFORMED for any other error, with details in
+ * for an unknown version or type, or ST_MALFORMED for any other error, with details in
  * *fault. */
 CHECKED enum status command_decode(const uint8_t *bytes, size_t len, struct command *ret,
                                    struct parse_error *fault);

@@ -3,13 +3,14 @@
 #include "replication/store/command.h"
 #include "replication/store/limits.h"
 
-/* Return the flags that indicate which optional fields follow. The low two bits are the guards. */
+/* Return the flags that indicate which optional fields follow. They include the guards. */
 static uint8_t header_flags(const struct command_header *h)
 {
 	return (uint8_t)(h->guards | (h->sequence != 0 ? FLAG_SEQUENCE : 0) |
 	                 (h->request_id_len > 0 ? FLAG_REQUEST_ID : 0) |
 	                 (h->upload_id != NULL ? FLAG_UPLOAD : 0) |
-	                 (h->lifetime.kind != LIFETIME_NONE ? FLAG_LIFETIME : 0));
+	                 (h->lifetime.kind != LIFETIME_NONE ? FLAG_LIFETIME : 0) |
+	                 (h->is_quiet ? FLAG_QUIET : 0));
 }
 
 static void encode_header(struct buf *b, enum command_type type, const struct command_header *h)
@@ -42,6 +43,8 @@ static void encode_header(struct buf *b, enum command_type type, const struct co
 		buf_u8(b, (uint8_t)h->lifetime.kind);
 		buf_u64(b, h->lifetime.value);
 	}
+	if ((h->guards & GUARD_LAST_EVENT) != 0)
+		buf_u64(b, h->last_event);
 }
 
 static void encode_header_and_id(struct buf *b, enum command_type type,

@@ -85,6 +85,28 @@ static enum store_result append_result(enum stream_limit limit)
 	return RESULT_OK;
 }
 
+/* Apply GUARD_LAST_EVENT. Returns false, with the reply set, if it rejects the append. */
+static bool follows_expected_event(const struct session_change *c, uint32_t stream)
+{
+	const struct streams *streams = session_part(c->session, PART_STREAMS);
+	const uint64_t expected = c->cmd->head.last_event;
+	struct stream_view view = {.first = 1, .next = 1};
+	uint64_t last;
+
+	if ((c->cmd->head.guards & GUARD_LAST_EVENT) == 0)
+		return true;
+	last = streams != NULL && streams_get(streams, stream, &view) == ST_OK ? view.next - 1 : 0;
+	if (last == expected)
+		return true;
+	if (expected != 0 && (expected < view.first || expected > last)) {
+		c->reply->result = RESULT_NO_STREAM;
+	} else {
+		c->reply->result = RESULT_CONFLICT;
+		c->reply->detail = last;
+	}
+	return false;
+}
+
 static enum status append_event(struct session_change *c)
 {
 	const struct command_fields *f = &c->cmd->fields;
@@ -96,7 +118,7 @@ static enum status append_event(struct session_change *c)
 	enum stream_limit limit = STREAM_LIMIT_NONE;
 	enum status st;
 
-	if (!get_stream_id(c, &a.stream))
+	if (!get_stream_id(c, &a.stream) || !follows_expected_event(c, a.stream))
 		return ST_OK;
 	if (a.len > command_value_max(c->store, c->cmd)) {
 		c->reply->result = RESULT_EVENT_LIMIT;
@@ -112,7 +134,7 @@ static enum status append_event(struct session_change *c)
 		                    &limit);
 	c->reply->result = append_result(limit);
 	if (st == ST_OK)
-		st = lifetime_after_append(c->store, c->session, c->cmd);
+		st = lifetime_after_append(c->store, c->session, c->cmd, c->reply->detail);
 	return st == ST_LIMIT ? ST_OK : st;
 }
 

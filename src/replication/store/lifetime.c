@@ -91,7 +91,7 @@ static void adopt_stream(struct session *session, const struct stream_view *stre
 }
 
 enum status lifetime_after_append(struct store *s, struct session *session,
-                                  const struct command *cmd)
+                                  const struct command *cmd, uint64_t event)
 {
 	const struct lifetime lifetime = cmd->head.lifetime;
 	const uint32_t id = (uint32_t)cmd->fields.numbers[0];
@@ -99,6 +99,12 @@ enum status lifetime_after_append(struct store *s, struct session *session,
 	const int64_t now_ms = cmd->head.now_ms;
 	struct stream_view stream;
 
+	if (lifetime.kind == LIFETIME_FINAL_EXPENDABLE) {
+		set_stream_lifetime(session, id, (struct lifetime){LIFETIME_FINAL, lifetime.value},
+		                    now_ms);
+		return expendable_add(s, session, id,
+		                      (struct lifetime){LIFETIME_EXPENDABLE, event});
+	}
 	if (lifetime.kind == LIFETIME_RENEWABLE || lifetime.kind == LIFETIME_AT_LEAST ||
 	    lifetime.kind == LIFETIME_FINAL) {
 		set_stream_lifetime(session, id, lifetime, now_ms);

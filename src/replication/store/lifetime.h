@@ -15,10 +15,10 @@
  * never. old_ms is that time for the key that it replaces, or 0. */
 int64_t lifetime_of_put(const struct store *s, const struct command *cmd, int64_t old_ms);
 
-/* Apply the lifetime of an append command that has just added its event to the session. Call it
- * before store_end_change(). Returns ST_OK or ST_NOMEM. */
+/* Apply the lifetime of an append command that has just added the event with this number to the
+ * session. Call it before store_end_change(). Returns ST_OK or ST_NOMEM. */
 CHECKED enum status lifetime_after_append(struct store *s, struct session *session,
-                                          const struct command *cmd);
+                                          const struct command *cmd, uint64_t event);
 
 /* Delete the keys, streams and events of a session that are due at now_ms on the log clock. */
 void lifetime_expire(struct store *s, struct session *session, int64_t now_ms);

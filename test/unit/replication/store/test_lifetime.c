@@ -352,3 +352,52 @@ TEST_WITH(upgrade_lets_finished_calls_make_room_and_expire, setup, teardown)
 	assert_true(stream_of(2, JOURNAL).id == 0 && stream_of(1, JOURNAL).id == 0);
 	assert_true(stream_of(3, JOURNAL).id != 0 && stream_of(4, JOURNAL).id != 0);
 }
+
+TEST(final_event_can_be_expendable_itself)
+{
+	create_for(1, "token", 0);
+	(void)append(1, JOURNAL, 1, LIFETIME_AT_LEAST, HOUR_MS);
+	assert_int_equal(append(1, JOURNAL, LARGE_BYTES, LIFETIME_FINAL_EXPENDABLE, 1000).result,
+	                 RESULT_UNSUPPORTED);
+	assert_int_equal(upgrade(store, STATE_VERSION_0_12).result, RESULT_OK);
+	assert_int_equal(append(1, JOURNAL, LARGE_BYTES, LIFETIME_FINAL_EXPENDABLE, 1000).result,
+	                 RESULT_OK);
+	reload();
+	assert_true(stream_of(1, JOURNAL).is_final);
+	assert_int_equal(store->expendable_bytes, LARGE_BYTES - EVENT_STUB_BYTES);
+	sweep(HOUR_MS / 2);
+	assert_int_equal(stream_of(1, JOURNAL).id, 0);
+}
+
+static struct store_reply append_after(uint64_t last_event)
+{
+	const struct command_fields fields = {.numbers = {JOURNAL}, .strings = {{content, 1}}};
+	const struct session_id id = make_id(1);
+	struct command_header head = header_at(0);
+	struct buf b = buf_with_limit(COMMAND_MAX);
+
+	head.guards = GUARD_LAST_EVENT;
+	head.last_event = last_event;
+	head.lifetime = (struct lifetime){LIFETIME_FINAL, 1000};
+	command_fields(&b, &head, COMMAND_APPEND, &id, &fields);
+	return run(&b);
+}
+
+TEST(conditional_append_follows_only_the_expected_event)
+{
+	create_for(1, "token", 0);
+	assert_int_equal(append_after(0).result, RESULT_UNSUPPORTED);
+	assert_int_equal(upgrade(store, STATE_VERSION_0_12).result, RESULT_OK);
+	assert_int_equal(append_after(1).result, RESULT_NO_STREAM);
+	assert_int_equal(append_after(0).detail, 1);
+	assert_int_equal(append_after(0).result, RESULT_CONFLICT);
+	assert_int_equal(append_after(1).detail, 2);
+	assert_int_equal(append_after(1).result, RESULT_CONFLICT);
+	assert_int_equal(append_after(1).detail, 2);
+
+	/* A late append neither creates the stream again nor reaches its successor. */
+	sweep(HOUR_MS);
+	assert_int_equal(append_after(2).result, RESULT_NO_STREAM);
+	assert_int_equal(append_after(0).detail, 3);
+	assert_int_equal(append_after(2).result, RESULT_NO_STREAM);
+}
