@@ -49,6 +49,7 @@ static unsigned enable_percent(enum fault_kind kind)
 	case FAULT_HOMES_SLOW:
 	case FAULT_HOMES_ERROR:
 	case FAULT_USER_REMOVE:
+	case FAULT_RESPONSE_CRASH: /* scheduled by add_lost_responses() */
 		return 0;
 	case FAULT_DRIFT_WILD:
 	case FAULT_FREEZE:
@@ -721,6 +722,22 @@ static void add_homes(uint64_t seed, struct plan *plan)
 		add_loss_of_homes(&p, plan);
 }
 
+/* In half of the runs with MCP clients, some crashes follow a lost response. They come before or
+ * after the node has stored the result. */
+static void add_lost_responses(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 179);
+
+	if (plan->mcp == 0 || plan->homes || plan->denials || plan->reissues || prng_next(&p) & 1)
+		return;
+	for (struct plan_fault *f = plan->faults; f < plan->faults + plan->n; f++) {
+		if (f->kind != FAULT_CRASH || prng_next(&p) & 1)
+			continue;
+		f->kind = FAULT_RESPONSE_CRASH;
+		f->amount = prng_next(&p) % 4 == 0 ? 0 : prng_range(&p, 1, 1000);
+	}
+}
+
 bool plan_is_rolling_restart(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -783,6 +800,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_growth(seed, ret);
 	add_reissues(seed, length_us == 0, ret);
 	add_homes(seed, ret);
+	add_lost_responses(seed, ret);
 	ret->default_timeouts = seed % 2 == 0;
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }

@@ -118,7 +118,9 @@
 	  "operations on node a's homes and packs take up to `amount` ms")                         \
 	X(HOMES_ERROR, "homes-error", "half of the operations on node a's homes and packs fail")   \
 	X(USER_REMOVE, "user-remove",                                                              \
-	  "an operator removes user `amount`, and gives out the name again")
+	  "an operator removes user `amount`, and gives out the name again")                       \
+	X(RESPONSE_CRASH, "response-crash",                                                        \
+	  "node a's next result of a mutating call is lost, and it crashes `amount` ms later")
 
 enum fault_kind {
 #define FAULT_ENUM(name, word, text) FAULT_##name,
@@ -263,6 +265,11 @@ void fault_begin(struct world *w, size_t index);
 
 /* End the fault at the given index of the run's schedule, once its duration has elapsed. */
 void fault_end(struct world *w, size_t index);
+
+struct node;
+
+/* Handle EVENT_CRASH: crash the node's process if it is still of this generation. */
+void fault_crash(struct node *node, uint64_t generation);
 
 /* Clear all active faults at the end of the run's fault phase. */
 void fault_heal_all(struct world *w);

@@ -362,6 +362,10 @@ static void dispatch_event(struct world *w, const struct event *ev)
 	case EVENT_CLOSE:
 		dispatch_process_event(w, ev);
 		break;
+	case EVENT_CRASH:
+		fault_crash(&w->nodes[ev->a], ev->b);
+		callers_sample_availability(w);
+		break;
 	case EVENT_PACKET:
 		network_on_packet(w, ev->a, ev->b);
 		break;

@@ -58,6 +58,7 @@ enum event_type {
 	EVENT_FAULT_END, /* a fault ends: a = index in the plan */
 	EVENT_START,     /* a process starts: a = node, b = process generation */
 	EVENT_CLOSE,     /* a graceful shutdown closes the process: a = node, b = generation */
+	EVENT_CRASH,     /* a process crashes after a lost response: a = node, b = generation */
 	EVENT_HEAL,      /* all faults end permanently */
 	EVENT_HTTP_LOOP, /* run a node's HTTP thread: a = node */
 	/* HTTP data arrives: a = connection, b = 1 for a request, 0 for a response */
@@ -209,6 +210,8 @@ struct sim_options {
 #define SIM_CALL_MAP(X)                                           \
 	X(ANSWERED, "answered")                                   \
 	X(UNKNOWN, "outcome unknown")                             \
+	X(RESPONSE_LOST, "response lost before a crash")          \
+	X(UNKNOWN_AFTER_RESPONSE, "sent, but outcome unknown")    \
 	X(UNAVAILABLE, "completed, result unavailable")           \
 	X(FAILED, "failed")                                       \
 	X(EXHAUSTED, "reached the failover limit")                \

@@ -20,6 +20,11 @@ enum {
 	BACKOFF_US = 8000000, /* a node may delay restarting a failed upstream for this long */
 	/* The reads and commits that place an instance and record its session, at a follower. */
 	PLACEMENT_ROUND_TRIPS = 16,
+	/* How long after it has the result a node may store it (doc/concepts/limitations.md). */
+	SENDER_WINDOW_US = 100000,
+	EXECUTOR_WINDOW_US = 1100000,
+	COMMIT_US = 150000, /* a commit without faults, apart from distance */
+	COMMIT_ROUND_TRIPS = 4,
 };
 
 static const struct tool *called_tool(const struct tool_call *t)
@@ -184,6 +189,49 @@ static void check_result_discarded(const struct tool_call *t)
 		           "call %" PRIu64 " reported a discarded result without cause", t->number);
 }
 
+/* Return true if the holder has been able to commit from before the call to the end of its window.
+ */
+static bool has_outlived_window(const struct tool_call *t, struct result_holder holder,
+                                int64_t window_us)
+{
+	const struct world *w = t->caller->world;
+	const int64_t commit_us = COMMIT_US + (int64_t)COMMIT_ROUND_TRIPS * w->plan.rtt_ms * 1000;
+	const struct node_watch *watch;
+
+	if (holder.node == NULL || w->now_us - holder.since_us < window_us + commit_us)
+		return false;
+	watch = &w->checks->watches[holder.node->index];
+	return watch->commits_term != 0 && holder.node->state == PROCESS_UP &&
+	       watch->commits_us + HEARD_US < t->started_us &&
+	       w->mcp_clients->outage_us < t->started_us;
+}
+
+/* The ledger cannot tell identical requests apart. */
+void check_call_window(struct tool_call *t)
+{
+	const struct ledger_entry *entry = tools_ledger_entry(t->caller->world, t->number);
+
+	if (entry->tool->read_only || entry->requested > 1)
+		return;
+	if (has_outlived_window(t, entry->sender, SENDER_WINDOW_US) ||
+	    has_outlived_window(t, entry->executor, EXECUTOR_WINDOW_US))
+		t->must_be_stored = true;
+}
+
+/* A takeover may find no result only if the nodes that had it failed within their windows. */
+static void check_taken_over(const struct tool_call *t)
+{
+	struct world *w = t->caller->world;
+
+	if (tools_ledger_entry(w, t->number)->sender.node != NULL)
+		w->stats.calls[SIM_CALL_UNKNOWN_AFTER_RESPONSE]++;
+	if (t->must_be_stored)
+		world_fail(w, CHECK_CALL_UNKNOWN,
+		           "call %" PRIu64 " reported an unknown outcome although a node had the "
+		           "time to store its result",
+		           t->number);
+}
+
 static void check_outcome_unknown(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
@@ -335,6 +383,8 @@ static void check_gateway_error(const struct tool_call *t, const char *text)
 	if (unknown)
 		tools_report_unknown(w, t->number);
 	w->stats.calls[SIM_CALL_UNKNOWN] += unknown;
+	if (unknown && strstr(text, "the node executing this call failed") != NULL)
+		check_taken_over(t);
 	if (strstr(text, "no response within") != NULL || strstr(text, "the timeout of") != NULL)
 		check_timed_out(t);
 	else if (unknown && !lost_unresumable_stream(t, text) && !lost_its_tool(t, text))

@@ -101,7 +101,8 @@
 	X(CALL_ANSWERED, "call-answered",                                                          \
 	  "a call fails or hangs for a reason that doc/reference/mcp.md does not permit")          \
 	X(CALL_UNKNOWN, "call-unknown",                                                            \
-	  "a call reports an unknown outcome although it is read-only or no node failed")          \
+	  "a call reports an unknown outcome although it is read-only, no node failed, or a "      \
+	  "node had the time to store its result")                                                 \
 	X(CALL_DRAINED, "call-drained",                                                            \
 	  "a call fails or has an unknown outcome during a rolling restart with draining")         \
 	X(CALL_STREAM, "call-stream",                                                              \

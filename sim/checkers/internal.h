@@ -89,6 +89,8 @@ struct node_watch {
 	struct member_ids prev_voters; /* voters of the previous configuration */
 	uint64_t reported_vote_term;   /* latest term for which it reported a vote */
 	uint64_t released_term;        /* term whose lease it released deliberately */
+	int64_t commits_us;            /* since when nothing has delayed the commit of its writes */
+	uint64_t commits_term;         /* its term since then */
 	int64_t serve_us;              /* last time it was seen to be allowed to serve */
 	uint64_t serve_term;           /* its term at serve_us */
 	int64_t serve_end_us;          /* when it was first seen to stop serving, or 0 */

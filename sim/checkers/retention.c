@@ -38,6 +38,7 @@ struct record {
 	bool was_task;      /* it began as a task */
 	bool has_outcome;   /* an attempt has had one */
 	bool evictable;     /* no client needs it any more, or its call can run again */
+	bool lacked_room;   /* an append to it was rejected for that reason */
 	uint64_t result;    /* number of its valid END event, or 0 */
 	size_t result_len;  /* size of that event in the store */
 	uint64_t delivery;  /* position among all deliveries of a result, from 1; or 0 */
@@ -255,12 +256,13 @@ static void update_bounds(struct record *record, const struct journal_event *e, 
 static void note_event(struct retention *r, struct record *record, const struct journal_event *e)
 {
 	const bool is_outcome = e->type == JOURNAL_END || e->type == JOURNAL_COMPLETED;
+	const bool is_delivery = e->type == JOURNAL_DELIVERED || e->is_delivered;
 
 	record->has_outcome = record->has_outcome || is_outcome;
-	if (e->type == JOURNAL_DELIVERED || e->type == JOURNAL_CANCEL ||
+	if (is_delivery || e->type == JOURNAL_CANCEL ||
 	    (is_outcome && record->journal.retryable && !record->was_task))
 		record->evictable = true;
-	if (e->type == JOURNAL_DELIVERED && record->result != 0 && record->delivery == 0)
+	if (is_delivery && record->result != 0 && record->delivery == 0)
 		record->delivery = ++r->deliveries;
 }
 
@@ -287,6 +289,10 @@ static void on_appended(struct retention *r, const struct command *cmd, uint64_t
 	if (record == NULL)
 		record = add_record(r, &cmd->id, (uint32_t)cmd->fields.numbers[0]);
 	valid = journal_apply(&record->journal, &e);
+	if (e.is_delivered && (!valid || record->journal.retryable))
+		fail_record(r, record, CHECK_RETAINED, "got a SENT event that does not end it", 0);
+	if (e.is_delivered && e.payload.len == 0 && record->lacked_room)
+		r->world->stats.calls[SIM_CALL_RESULT_CUT]++;
 	if (valid && e.type == JOURNAL_BEGIN)
 		identify_tool(r->world, record, &e);
 	if (valid && e.type == JOURNAL_END) {
@@ -304,7 +310,10 @@ static void on_append_rejected(const struct retention *r, const struct command *
 {
 	struct record *record = find_record(r, &cmd->id, cmd->fields.numbers[0]);
 
-	if (record != NULL && cmd->fields.strings[0].len <= EXPENDABLE_BYTES_MIN)
+	if (record == NULL)
+		return;
+	record->lacked_room = true;
+	if (cmd->fields.strings[0].len <= EXPENDABLE_BYTES_MIN)
 		record->evictable = true;
 }
 

@@ -9,6 +9,7 @@
 #include "sim/environment/process.h"
 #include "sim/environment/system.h"
 #include "sim/workloads/key_holder.h"
+#include "sim/workloads/tool.h"
 
 enum {
 	LATENCY_MIN_US = 100,
@@ -31,6 +32,10 @@ struct sim_http {
 	bool draining[SIM_NODES_MAX];   /* the last health check returned 404 */
 	int partitions[SIM_NODES_MAX];  /* active client partitions per node */
 	int64_t partition_us;           /* when a partition last started or ended */
+	struct {
+		bool is_armed;
+		int64_t crash_delay_us;
+	} result_loss[SIM_NODES_MAX]; /* see sim_http_lose_next_result() */
 };
 
 const char *balancer_name(enum balancer b)
@@ -364,6 +369,40 @@ static struct sim_http_conn *find_writable_conn(struct node *node, uint64_t conn
 	                                                                                : NULL;
 }
 
+void sim_http_lose_next_result(struct node *node, int64_t crash_delay_us)
+{
+	struct sim_http *http = node->world->http;
+
+	http->result_loss[node->index].is_armed = true;
+	http->result_loss[node->index].crash_delay_us = crash_delay_us;
+}
+
+/* Queue a part that may have the result of a mutating call. If it is lost, the node notices
+ * nothing, and the client's connection breaks with the crash. */
+static void queue_message(struct sim_http_conn *conn, struct sim_http_part *p)
+{
+	struct world *w = conn->world;
+	struct node *node = conn->node;
+	const uint64_t call = tools_find_mutation_result(w, p->bytes);
+	const int64_t crash_us = w->now_us + w->http->result_loss[node->index].crash_delay_us;
+
+	if (call != 0)
+		tools_report_sender(call, node);
+	if (call == 0 || !w->http->result_loss[node->index].is_armed ||
+	    crash_us >= w->plan.length_us) {
+		queue_part(conn, p);
+		return;
+	}
+	world_trace(w, node, "fault", "the result of call %" PRIu64 " is lost", call);
+	w->stats.calls[SIM_CALL_RESPONSE_LOST]++;
+	w->http->result_loss[node->index].is_armed = false;
+	free(p);
+	conn->node = NULL;
+	queue_part_at(conn, part_new(SIM_HTTP_DISCONNECTED, NULL, 0),
+	              crash_us + random_latency_us(w));
+	world_schedule(w, crash_us, EVENT_CRASH, node->index, node->generation);
+}
+
 void sim_http_respond(struct node *node, uint64_t connection, const struct http_response *response)
 {
 	struct sim_http_conn *conn = find_writable_conn(node, connection);
@@ -380,7 +419,7 @@ void sim_http_respond(struct node *node, uint64_t connection, const struct http_
 		if (strcmp(f->name, "Erlmcp-Dispatched") == 0)
 			p->undispatched = strcmp(f->value, "no") == 0;
 	}
-	queue_part(conn, p);
+	queue_message(conn, p);
 }
 
 void sim_http_stream_begin(struct node *node, uint64_t connection,
@@ -401,7 +440,7 @@ void sim_http_stream_write(struct node *node, uint64_t connection, const void *b
 	struct sim_http_conn *conn = find_writable_conn(node, connection);
 
 	if (conn != NULL)
-		queue_part(conn, part_new(SIM_HTTP_STREAM_EVENT, bytes, len));
+		queue_message(conn, part_new(SIM_HTTP_STREAM_EVENT, bytes, len));
 }
 
 void sim_http_stream_end(struct node *node, uint64_t connection)

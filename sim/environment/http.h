@@ -172,4 +172,8 @@ bool sim_http_all_reachable_since(const struct world *w, int64_t since_us);
  * them; otherwise they hang until a load balancer detects the failure. */
 void sim_http_on_process_exit(struct node *node, bool notify);
 
+/* Lose the next result of a mutating call that the node sends to a client, and crash the node
+ * crash_delay_us after that (FAULT_RESPONSE_CRASH). */
+void sim_http_lose_next_result(struct node *node, int64_t crash_delay_us);
+
 #endif

@@ -79,6 +79,7 @@ struct tool_call {
 	bool replayed;              /* the request has been sent again after that */
 	bool wants_task;            /* 2025-11-25: the request has the `task` parameter */
 	bool fetching;              /* 2025-11-25: the current request is tasks/result */
+	bool must_be_stored;        /* see check_call_window() */
 	uint64_t watched_attempt;   /* sim_http_live_attempt() at the last tick */
 	int64_t watched_us;         /* since when it has had that value */
 	bool resuming;              /* the current request is a GET that resumes the stream */
@@ -257,6 +258,10 @@ void check_call_ended(const struct tool_call *t, const char *text, const json_t 
 void check_call_rejected(const struct tool_call *t, const struct sim_http_part *response);
 /* Fail the run if a node has kept the call's request open for too long. Call on every tick. */
 void check_call_deadline(struct tool_call *t);
+
+/* Note when the window has passed in which a crash may lose the result of a mutating call. Call it
+ * on every tick while the call is in progress. */
+void check_call_window(struct tool_call *t);
 /* Fail the run if an upstream's result comes from stale state or misreports lost state. */
 void check_upstream_result(const struct tool_call *t, const json_t *result);
 /* Mark the notes about lost state that coincide with a fault, and may therefore be repeated. Call

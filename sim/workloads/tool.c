@@ -259,6 +259,32 @@ bool tools_returned(const struct world *w, uint64_t call, const char *text)
 	return false;
 }
 
+uint64_t tools_find_mutation_result(const struct world *w, const char *response)
+{
+	static const char member[] = "\"text\":\"";
+
+	for (const char *at = response; (at = strstr(at, member)) != NULL;) {
+		char text[TOOL_TEXT_MAX];
+		uint64_t call;
+
+		at += strlen(member);
+		(void)snprintf(text, sizeof text, "%.*s", (int)strcspn(at, "\""), at);
+		call = strtoull(text + strcspn(text, " "), NULL, 10);
+		if (call > 0 && call <= w->tools->n && !ledger_at(w, call)->tool->read_only &&
+		    tools_returned(w, call, text))
+			return call;
+	}
+	return 0;
+}
+
+void tools_report_sender(uint64_t call, const struct node *node)
+{
+	struct result_holder *sender = &ledger_at(node->world, call)->sender;
+
+	if (sender->node == NULL)
+		*sender = (struct result_holder){node, node->world->now_us};
+}
+
 static void apply_effect(struct world *w, struct tool_run *run)
 {
 	struct ledger_entry *entry = ledger_at(w, run->number);
@@ -315,6 +341,7 @@ static void finish_run(struct world *w, struct tool_run *run)
 	}
 	result_text(w, run->number, run->variant, text);
 	entry->completed_variants |= 1U << run->variant;
+	entry->executor = (struct result_holder){run->node, w->now_us};
 	run_free(run);
 	ended.ops->on_result(ended.arg, text,
 	                     tools_result_is_large(ended.number)

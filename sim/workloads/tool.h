@@ -52,6 +52,12 @@ bool tools_is_offered(const struct plan *plan, const struct tool *tool);
 /* Return a new object with the tool's definition for tools/list. */
 json_t *tools_definition(const struct tool *tool);
 
+/* A node that has had the result of a mutating call. */
+struct result_holder {
+	const struct node *node; /* NULL if there is none */
+	int64_t since_us;
+};
+
 /* What a simulated tool actually did for one client call, across all retries and failovers.
  * Checkers compare this with what the client received. */
 struct ledger_entry {
@@ -70,6 +76,8 @@ struct ledger_entry {
 	unsigned elicited_variants;  /* bit set of the variants that sent an elicitation */
 	unsigned completed_variants; /* bit set of the variants that returned a result */
 	int64_t active_us; /* when a run last started, got input or made progress that counts */
+	struct result_holder executor; /* the node whose built-in tool returned the result */
+	struct result_holder sender;   /* the first node that sent it to a client */
 };
 
 /* Add a call of `tool` to the ledger and return its 1-based number. The client passes it as the
@@ -83,6 +91,10 @@ void tools_report_unknown(struct world *w, uint64_t call);
 /* Record that a request for a mutating call was reported as not executed, and fail the run if it
  * was or will be. */
 void tools_report_not_run(struct world *w, uint64_t call);
+/* Return the number of the mutating call whose result is in a response, or 0 if there is none. */
+uint64_t tools_find_mutation_result(const struct world *w, const char *response);
+/* Record that the node has sent the result of a call to a client, which may never receive it. */
+void tools_report_sender(uint64_t call, const struct node *node);
 /* Record whether the policy engine has permitted the call to start. */
 void tools_report_decision(struct world *w, uint64_t call, bool permitted);
 /* Record that the client intentionally repeats a call with identical arguments, which permits one

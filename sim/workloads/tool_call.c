@@ -533,7 +533,7 @@ static void start_call(struct tool_call *t)
 	t->previous_server = c->servers[tools_ledger_entry(w, t->number)->upstream];
 	t->resuming = t->streaming = t->ended = t->is_task = t->resent = false;
 	t->cancelled = t->side_post_failed = t->input_ready = false;
-	t->succeeded = t->replayed = t->fetching = false;
+	t->succeeded = t->replayed = t->fetching = t->must_be_stored = false;
 	t->failure_reason = NULL;
 	t->rejections = t->elicitations = 0;
 	t->progress = -1;
@@ -598,6 +598,7 @@ void tool_call_tick(struct tool_call *t)
 	check_call_deadline(t);
 	if (t->state == TOOL_CALL_IDLE)
 		return;
+	check_call_window(t);
 	entry = tools_ledger_entry(t->caller->world, t->number);
 	if (entry->tool->behavior >= TOOL_SLOW && t->timeout_base_us < entry->active_us)
 		t->timeout_base_us = entry->active_us; /* the user waits while a slow tool works */

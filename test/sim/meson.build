@@ -49,7 +49,7 @@ test('kept revisions', sim_exe, args: ['--plan', files('kept/revisions.plan')], 
 foreach name : ['homes-first-writes']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan'), '--seeds', '12'], suite: kept_suite, timeout: 240)
 endforeach
-foreach name : ['denials', 'denials-slow', 'homes-handover', 'homes-lost']
+foreach name : ['denials', 'denials-slow', 'lost-responses', 'homes-handover', 'homes-lost']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan'), '--seeds', '3'], suite: kept_suite, timeout: 240)
 endforeach
 # Only some seeds have a claim that loses a race, or a resend that finds its own stream record.

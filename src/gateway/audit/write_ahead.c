@@ -175,6 +175,8 @@ static void submit(struct audit_entry *e)
 	e->attempts++;
 	e->write = (struct state_write){.id = session,
 	                                .done = e->state == ENTRY_STORING ? on_stored : on_deleted};
+	e->write.head.is_quiet =
+	    frontend_state_version(e->log->gateway->frontend) >= STATE_VERSION_0_12;
 	if (e->state == ENTRY_STORING)
 		state_put(state, &e->write, &key, buf_view(&e->line));
 	else

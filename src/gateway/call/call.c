@@ -27,12 +27,13 @@
 static const unsigned transitions[CALL_STATES] = {
     [CALL_NEW] = ALWAYS | TO(ROUTING) | TO(BEGINNING) | TO(RUNNING),
     [CALL_ROUTING] = ALWAYS | TO(ROUTING) | TO(FORWARDED) | TO(BEGINNING) | TO(RUNNING),
-    [CALL_FORWARDED] = ALWAYS | TO(ROUTING) | TO(CLAIMING),
+    [CALL_FORWARDED] = ALWAYS | TO(ROUTING) | TO(CLAIMING) | TO(SENT),
     [CALL_BEGINNING] = ALWAYS | TO(ROUTING) | TO(RUNNING),
     [CALL_CLAIMING] = ALWAYS | TO(ROUTING) | TO(CLAIMING),
     [CALL_RUNNING] = ALWAYS | TO(ROUTING),
-    [CALL_COMPLETING] = ALWAYS,
-    [CALL_FOLLOWING] = ALWAYS | TO(CLAIMING),
+    [CALL_COMPLETING] = ALWAYS | TO(SENT),
+    [CALL_SENT] = TO(FOLLOWING) | TO(DONE),
+    [CALL_FOLLOWING] = ALWAYS | TO(CLAIMING) | TO(SENT),
     [CALL_DONE] = TO(DONE),
 };
 
@@ -150,7 +151,8 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 		placement_leave(call->admission, call->admission_round);
 		call->admission = NULL;
 	}
-	if (next == CALL_COMPLETING || next == CALL_DONE) /* the client may send its next call */
+	/* The client may send its next call. */
+	if (next == CALL_COMPLETING || next == CALL_SENT || next == CALL_DONE)
 		retained_assign(&call->retained, call->retained.account, false);
 	if (next == CALL_RUNNING || next == CALL_FOLLOWING)
 		call->undispatched = false;

@@ -5,6 +5,7 @@
  *
  *   owner, read-only:   ROUTING -> RUNNING -> COMPLETING -> DONE
  *   owner, mutating:    ROUTING -> BEGINNING -> RUNNING -> COMPLETING -> DONE
+ *   owner, brief:       ROUTING -> BEGINNING -> RUNNING -> COMPLETING -> SENT -> DONE (brief.h)
  *   entry node:         ROUTING -> FORWARDED -> FOLLOWING (once there is a journal) -> DONE
  *   resumed elsewhere:  FOLLOWING -> DONE
  *   failover:           FOLLOWING -> CLAIMING -> ROUTING -> ...
@@ -57,6 +58,7 @@ enum call_state {
 	CALL_CLAIMING,   /* waiting to learn whether its CLAIM event won */
 	CALL_RUNNING,    /* see gateway_call_is_at_provider() */
 	CALL_COMPLETING, /* has a response, which is not confirmed yet */
+	CALL_SENT,       /* has sent a response that may not be in the journal yet (brief.h) */
 	CALL_FOLLOWING,  /* another execution is responsible; reading its journal */
 	CALL_DONE,       /* nothing is left to do */
 	CALL_STATES
@@ -173,7 +175,7 @@ struct gateway_call {
 	uint32_t claim_number;     /* journal.claims that the latest CLAIM event expects */
 	int64_t claim_rejected_us; /* since when the store has had no room for a CLAIM, or 0 */
 	bool undispatched;         /* no provider on any node has started the call */
-	struct buf response;       /* serialized JSON-RPC response, while COMPLETING */
+	struct buf response;       /* serialized JSON-RPC response, if COMPLETING or SENT */
 	bool unsealed;             /* this node started it while the cluster had no key */
 	bool provider_response;    /* the provider, not the gateway, produced the response */
 	struct buf notifications;  /* held until they can be sent (notify.h) */
@@ -199,6 +201,7 @@ struct gateway_call {
 	/* The journal */
 	struct call_begin begin;
 	struct replica_request follow; /* waits for journal events or the loss of an owner */
+	bool is_unwatched;             /* `follow` is put off while the call is brief (brief.h) */
 	struct stream_cursor cursor;   /* location of the journal, and read position in it */
 	struct journal journal;        /* state derived from the events read so far */
 	struct queue entries;          /* cached struct journal_entry, oldest first */

@@ -4,6 +4,7 @@
  *
  *   owner     No node has accepted it. It is routed again, which fails it.
  *   commit    A journal event is not committed. Its listeners are released, to try another node.
+ *   sent      The response of a brief call is not in its journal. This node stores it (brief.h).
  *   followed  Another node executes it. That has no limit, with two exceptions. If the node says
  *             that it does not have the call, the call is *orphaned*, and this node claims it after
  *             a grace period. And a read-only call that is down to its last attempt does not fail
@@ -24,6 +25,7 @@
 
 #include <string.h>
 
+#include "gateway/call/brief.h"
 #include "gateway/call/input.h"
 #include "gateway/call/journal_read.h"
 #include "gateway/call/journal_write.h"
@@ -213,6 +215,10 @@ static void count_wait(struct gateway_call *call, int64_t elapsed_us)
 	case CALL_COMPLETING:
 		wait_for_commit(call, elapsed_us);
 		break;
+	case CALL_SENT:
+		if (!replies_are_queued(call))
+			call->waits.commit_us += elapsed_us;
+		break;
 	case CALL_FOLLOWING:
 		wait_as_follower(call, elapsed_us);
 		break;
@@ -236,6 +242,7 @@ static void check_call(struct gateway_call *call, void *arg)
 	if (call->state == CALL_RUNNING && call->replication == CALL_JOURNALED)
 		keep_journal(call, elapsed_us);
 	count_wait(call, elapsed_us);
+	brief_check_call(call);
 	if (call->awaits_late_outcome)
 		wait_for_late_outcome(call, elapsed_us);
 }
@@ -246,6 +253,7 @@ static void check_call(struct gateway_call *call, void *arg)
 static void check_fenced_call(struct gateway_call *call, void *arg)
 {
 	(void)arg;
+	brief_check_call(call);
 	if (!queue_empty(&call->relays) && gateway_call_commit_is_overdue(call))
 		gateway_call_on_write_stalled(call);
 }

@@ -16,7 +16,8 @@ static bool is_recording(struct gateway *gw, const struct forwarded_message *que
 
 	memcpy(session.bytes, question->session, sizeof session.bytes);
 	while ((call = gateway_call_next_at(gw, &session, question->stream, call)) != NULL) {
-		if (call->state == CALL_DONE && call->pending_writes > 0)
+		if ((call->state == CALL_SENT || call->state == CALL_DONE) &&
+		    call->pending_writes > 0)
 			return true;
 	}
 	return false;

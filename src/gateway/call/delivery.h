@@ -1,8 +1,8 @@
 /* Waits until every delivery of a call's result is in its journal. HTTP thread only.
  *
- * A node appends DELIVERED as it sends the response, so the client's next request can reach the
- * leader through another node before that event does. If that request is identical and has no key,
- * the journal makes it look like a resend. Only the node that has responded knows better.
+ * A node appends DELIVERED or SENT as it sends the response, so the client's next request can reach
+ * the leader through another node before that event does. If that request is identical and has no
+ * key, the journal makes it look like a resend. Only the node that has responded knows better.
  *
  * An inquiry therefore sends FORWARD_INQUIRY to every serving node, and repeats it on each tick. A
  * node answers with FORWARD_RECORDED unless it is still writing the end of that call. A confirmed

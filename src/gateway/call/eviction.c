@@ -180,7 +180,7 @@ static bool examine_stream(const struct eviction *eviction, const struct ipc_str
 		last = (struct journal_event){.type = JOURNAL_BEGIN};
 	*ret =
 	    (struct victim){.ended_ms = last.wall_ms, .stream = stream->id, .bytes = stream->bytes};
-	if (last.type == JOURNAL_DELIVERED || last.type == JOURNAL_CANCEL)
+	if (last.type == JOURNAL_DELIVERED || last.type == JOURNAL_CANCEL || last.is_delivered)
 		return true;
 	if (last.type == JOURNAL_END || last.type == JOURNAL_COMPLETED) {
 		ret->awaited = !is_past_retention(eviction->gateway, stream, &first, &last);

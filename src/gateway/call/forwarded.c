@@ -14,7 +14,7 @@ void forwarded_header_encode(struct buf *b, const struct forwarded_message *f)
 	buf_u64(b, f->relay);
 	buf_bytes(b, f->session, sizeof f->session);
 	buf_u32(b, f->stream);
-	if (f->type == FORWARD_RESPONSE)
+	if (f->type == FORWARD_RESPONSE || f->type == FORWARD_EARLY)
 		buf_u64(b, f->event);
 	if (f->type != FORWARD_REQUEST)
 		return;
@@ -63,6 +63,7 @@ static bool read_type_fields(struct cursor *c, struct forwarded_message *f)
 	case FORWARD_REQUEST:
 		return read_request_fields(c, f);
 	case FORWARD_RESPONSE:
+	case FORWARD_EARLY:
 		return cursor_u64(c, &f->event) == ST_OK;
 	case FORWARD_GONE:
 		f->stalled_s = f->flags;

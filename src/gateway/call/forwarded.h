@@ -16,12 +16,13 @@
  *   FORWARD_NOTIFY    the payload is a batch of progress and log notifications; it does not imply
  *                     that the call has a journal
  *   FORWARD_RESPONSE  the payload is the final JSON-RPC response
+ *   FORWARD_EARLY     likewise, but it is not committed yet (gateway/call/brief.h)
  *   FORWARD_GONE      the sender will not respond; consult the journal or route again
  *   FORWARD_CANCELED  the client canceled the call through another node
  *
  * A relay is an entry node's subscription to one call of an owner. REQUEST and ATTACH open it;
- * RESPONSE, GONE, CANCELED and DETACH close it. FORWARD_INQUIRY and its answer, FORWARD_RECORDED,
- * open none (gateway/call/delivery.h).
+ * RESPONSE, EARLY, GONE, CANCELED and DETACH close it. FORWARD_INQUIRY and its answer,
+ * FORWARD_RECORDED, open none (gateway/call/delivery.h).
  *
  * Performs no I/O. Numbers are big-endian. A message starts with a u8 type, u8 flags, a u64 relay
  * ID, the 16-byte session ID and the u32 journal stream:
@@ -31,6 +32,7 @@
  *   c cancel    JSON-RPC ID
  *   n notify    repeated: double progress (negative for a log message), u32 length, notification
  *   e response  u64 number of the outcome's event or 0, JSON-RPC response
+ *   b early     u64 number of the journal's last event, JSON-RPC response
  *   a attach, d detach, s started, g gone, x canceled, i inquiry and o recorded have no payload.
  *
  * In a GONE message, stalled_s takes the place of the flags. */
@@ -73,7 +75,9 @@ struct forwarded_message {
 	/* The location of the call's journal, which need not exist. It identifies the call. */
 	uint8_t session[FORWARD_ID_BYTES];
 	uint32_t stream;
-	uint64_t event; /* RESPONSE: journal event that committed the outcome, or 0 if none did */
+	/* RESPONSE: journal event that committed the outcome, or 0 if none did. EARLY: the event
+	 * that the outcome must follow. */
+	uint64_t event;
 	/* GONE: for how many whole seconds the sender has been waiting for a commit of the call. */
 	uint8_t stalled_s;
 

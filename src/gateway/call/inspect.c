@@ -13,6 +13,7 @@ static const char *const state_names[CALL_STATES] = {
     [CALL_CLAIMING] = "claiming",
     [CALL_RUNNING] = "running",
     [CALL_COMPLETING] = "completing",
+    [CALL_SENT] = "sent",
     [CALL_FOLLOWING] = "following",
     [CALL_DONE] = "done",
 };
@@ -49,6 +50,8 @@ static void put_string_member(struct buf *b, const char *name, const char *value
 
 static enum call_state listed_state(const struct gateway_call *call)
 {
+	if (call->state == CALL_SENT) /* no client waits for it */
+		return CALL_DONE;
 	return call->awaits_late_outcome ? CALL_RUNNING : call->state;
 }
 

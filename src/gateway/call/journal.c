@@ -3,9 +3,11 @@
 #include "gateway/core/state.h"
 #include "replication/store/limits.h"
 
+enum { SENT_TYPE = 'f' };
+
 void journal_event_encode(struct buf *b, const struct journal_event *e)
 {
-	buf_u8(b, (uint8_t)e->type);
+	buf_u8(b, e->is_delivered ? SENT_TYPE : (uint8_t)e->type);
 	buf_u64(b, (uint64_t)e->wall_ms);
 	switch (e->type) {
 	case JOURNAL_BEGIN:
@@ -96,7 +98,8 @@ enum status journal_event_decode(struct bytes_view bytes, struct journal_event *
 	if (cursor_u8(&c, &type) != ST_OK || cursor_u64(&c, &wall_ms) != ST_OK)
 		return ST_MALFORMED;
 	e.wall_ms = (int64_t)wall_ms;
-	e.type = (enum journal_event_type)type;
+	e.is_delivered = type == SENT_TYPE;
+	e.type = e.is_delivered ? JOURNAL_END : (enum journal_event_type)type;
 	switch (e.type) {
 	case JOURNAL_BEGIN:
 		st = decode_begin(&c, &e);
@@ -134,6 +137,8 @@ struct lifetime journal_lifetime(const struct journal_event *e, int64_t duration
 	const uint64_t retention_ms = e->task ? TASK_RETENTION_MS : JOURNAL_RETENTION_MS;
 	const uint64_t attempt_ms = (uint64_t)duration_ms + retention_ms;
 
+	if (e->is_delivered)
+		return (struct lifetime){LIFETIME_FINAL_EXPENDABLE, retention_ms};
 	switch (e->type) {
 	case JOURNAL_BEGIN:
 	case JOURNAL_CLAIM:

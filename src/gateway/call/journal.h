@@ -8,6 +8,8 @@
  * node takes the call over, or accepts a handoff (gateway/call/forwarded.h), by appending a CLAIM.
  * A claim names the owner it replaces, so log order decides between competing claims.
  *
+ * SENT is an END event that also records the delivery (gateway/call/brief.h).
+ *
  * The outcome is either END, which contains the response, or COMPLETED, which names the node that
  * has it in memory. The first outcome wins, even if a former owner wrote it, as does the first
  * response to each input request. Events after CANCEL or an outcome are ignored, except that a
@@ -28,6 +30,7 @@
  *   q input_request   u32 number from 1, JSON-RPC request; if sessionless, requests keyed by name
  *   a input_response  u32 number, JSON-RPC response; if sessionless, responses keyed by name
  *   e end             JSON-RPC response, or nothing once the store has cut it for lack of room
+ *   f sent            as for end; decoded as an END event with is_delivered
  *   d completed       u64 owner, then u8 1 if the store had no room for the response
  *   l task            the task's status message as a JSON string, or nothing
  *   x cancel, r renew and t delivered have no payload.
@@ -79,6 +82,7 @@ struct journal_event {
 	bool sealed;         /* BEGIN; not stored in others: input responses must be sealed */
 	bool failover;       /* CLAIM: the previous owner failed; false for a handoff */
 	bool no_room;        /* COMPLETED: the store has rejected the response */
+	bool is_delivered;   /* END: it is stored as SENT, because a client has the response */
 	uint64_t outcome;    /* DELIVERED, not stored: number of the outcome event, or 0 if none */
 	uint64_t owner;      /* BEGIN, CLAIM, COMPLETED: node process that executes the call */
 	uint64_t execution;  /* BEGIN, CLAIM: random ID by which the writer recognizes its event */

@@ -14,7 +14,7 @@ static bool is_settled(const struct ipc_stream *s)
 
 	return journal_event_decode(s->last, &last) == ST_OK &&
 	       ((last.type == JOURNAL_DELIVERED && last.payload.len == 0) ||
-	        last.type == JOURNAL_CANCEL);
+	        last.type == JOURNAL_CANCEL || last.is_delivered);
 }
 
 static bool has_ended(const struct ipc_stream *s)
@@ -70,9 +70,9 @@ bool journal_awaits_delivery(struct ipc_session session, struct bytes_view id)
 	struct ipc_stream s;
 
 	while (ipc_next_stream(&session, &s)) {
-		if (!is_settled(&s) && has_ended(&s) &&
-		    journal_event_decode(s.first, &begin) == ST_OK && begin.type == JOURNAL_BEGIN &&
-		    begin.id.len == id.len && memcmp(begin.id.at, id.at, id.len) == 0)
+		if (!is_settled(&s) && journal_event_decode(s.first, &begin) == ST_OK &&
+		    begin.type == JOURNAL_BEGIN && begin.id.len == id.len &&
+		    memcmp(begin.id.at, id.at, id.len) == 0)
 			return true;
 	}
 	return false;

@@ -1,8 +1,10 @@
 #include "gateway/call/journal_read.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "gateway/call/authorize.h"
+#include "gateway/call/brief.h"
 #include "gateway/call/forward.h"
 #include "gateway/call/input.h"
 #include "gateway/call/journal.h"
@@ -237,6 +239,19 @@ static void apply_events(struct gateway_call *call, const struct ipc_reply *repl
 	}
 }
 
+void gateway_call_assume_begin(struct gateway_call *call, struct bytes_view begin, uint64_t event)
+{
+	struct journal_event e;
+	const bool is_valid =
+	    journal_event_decode(begin, &e) == ST_OK && journal_apply(&call->journal, &e);
+
+	assert(is_valid && owns_journal(call));
+	call->cursor.after = event;
+	call->is_unwatched = true;
+	apply_begin_event(call, &e, 0);
+	gateway_call_on_begin_progress(call);
+}
+
 /* --- Ownership ------------------------------------------------------------------------------- */
 
 void gateway_call_claim(struct gateway_call *call, uint64_t prev_owner, uint32_t claims,
@@ -276,12 +291,16 @@ static void take_over_call(struct gateway_call *call)
 }
 
 /* The journal names this process, but not this object. Move the subscribers to the object that
- * executes the call. If there is none, the call has been orphaned. */
+ * executes the call. If there is none, and none is about to store its response, the call has been
+ * orphaned. */
 static void join_local_executor(struct gateway_call *call)
 {
 	struct gateway_call *other = NULL;
 	struct queue *front;
 
+	if (brief_doubt_delivery(call->gateway, &call->session.id, call->cursor.stream) ==
+	    call->journal.execution)
+		return;
 	do
 		other = gateway_call_next_at(call->gateway, &call->session.id, call->cursor.stream,
 		                             other);
@@ -356,7 +375,10 @@ static void reconcile(struct gateway_call *call)
 	if (call->state == CALL_CLAIMING && call->journal.claims <= call->claim_number &&
 	    !call->journal.ended)
 		return;
-	if (call->journal.completed) {
+	if (call->state == CALL_SENT) {
+		if (call->journal.ended)
+			gateway_call_enter(call, CALL_DONE);
+	} else if (call->journal.completed) {
 		deliver_completed(call);
 	} else if (call->journal.ended) {
 		deliver_end(call);
@@ -383,7 +405,7 @@ struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_sess
 
 	while ((call = gateway_call_next_at(gw, &s->id, stream, call)) != NULL) {
 		if (call->replication == CALL_JOURNALED && call->state != CALL_DONE &&
-		    !call->journal.ended && !call->journal_deleted)
+		    call->state != CALL_SENT && !call->journal.ended && !call->journal_deleted)
 			return call;
 	}
 	call = gateway_call_new(gw, s);
@@ -523,14 +545,18 @@ static void on_journal_reply(struct replica_request *a, const struct ipc_reply *
 	gateway_call_unref(call);
 }
 
-/* A journal is deleted only as a whole, so nothing was missed: its first event is not number 1. */
+/* A journal is deleted only as a whole, so nothing was missed: its first event is not number 1. But
+ * if a mutating call has read its own, an identical call has since taken over the stream. */
 static void on_journal_gap(struct replica_request *follow, uint64_t after)
 {
 	struct gateway_call *call = CONTAINER_OF(follow, struct gateway_call, follow);
 
 	gateway_call_ref(call);
 	call->cursor.confirm = false;
-	call->cursor.after = after;
+	if (call->journal.started && !call->retryable)
+		on_journal_deleted(call);
+	else
+		call->cursor.after = after;
 	gateway_call_continue(call);
 	gateway_call_unref(call);
 }
@@ -585,10 +611,16 @@ void gateway_call_follow_journal(struct gateway_call *call)
 	const bool may_have_journal =
 	    call->replication == CALL_JOURNALED || call->state == CALL_FORWARDED;
 	const bool expects_more = !call->journal.ended || call->forward.relay != 0;
-	struct stream_cursor cursor = call->cursor;
+	struct stream_cursor cursor;
 
 	if (call->state == CALL_DONE || !may_have_journal || !expects_more)
 		return;
+	if (call->state == CALL_SENT && !owns_journal(call))
+		return;
+	if (call->is_unwatched) /* this node may not have applied BEGIN */
+		gateway_call_expect_journal(call);
+	call->is_unwatched = false;
+	cursor = call->cursor;
 	cursor.owner = monitored_process(call);
 	cursor.owner_grace_us = monitor_grace_us(call);
 	/* The owner of a sessionless call creates its session. */

@@ -1,5 +1,5 @@
 /* Reading a call's journal. Every node that executes the call or holds a client connection for it
- * follows the journal and applies its events. */
+ * follows the journal and applies its events, apart from the exceptions in gateway/call/brief.h. */
 #ifndef GATEWAY_CALL_JOURNAL_READ_H
 #define GATEWAY_CALL_JOURNAL_READ_H
 
@@ -23,6 +23,11 @@ struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_sess
 /* Make the next read of the journal linearizable, and end the call if the journal no longer exists.
  * Use it when the journal is known to have been created, but this node has not seen it. */
 void gateway_call_expect_journal(struct gateway_call *call);
+
+/* Apply the call's own encoded BEGIN event without reading it back, and go on to dispatch the call.
+ * The store must have accepted it as the first event, under this number. The call does not watch
+ * its journal until gateway_call_follow_journal(). */
+void gateway_call_assume_begin(struct gateway_call *call, struct bytes_view begin, uint64_t event);
 
 /* Wait for the next events of the call's journal, and for the loss of the process that the call
  * depends on. Call it again whenever that process may have changed. */

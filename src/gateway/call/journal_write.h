@@ -31,7 +31,8 @@ void gateway_call_defer_journal(struct gateway_call *call);
 void gateway_call_mark_journaled(struct gateway_call *call);
 
 /* Append the outcome of the call to its journal, asynchronously. call->response is included only if
- * it is worth replicating; otherwise it goes to this node's result cache. */
+ * it is worth replicating; otherwise it goes to this node's result cache. A brief call responds
+ * first instead (gateway/call/brief.h). */
 void gateway_call_journal_response(struct gateway_call *call);
 
 /* Record in the call's journal (its replicated event log) that it has become an MCP task, which the

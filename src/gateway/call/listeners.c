@@ -61,6 +61,16 @@ void gateway_call_send_task(struct gateway_call *call)
 	}
 }
 
+void gateway_call_respond_to_subscribers(struct gateway_call *call, uint64_t event,
+                                         struct bytes_view text)
+{
+	const struct journal_position outcome = gateway_call_position(call, event);
+	struct subscriber *s;
+
+	while ((s = gateway_call_take_subscriber(&call->subscribers)) != NULL)
+		s->ops->respond(s, call->id, &outcome, text);
+}
+
 static enum call_effect effect_of_abort(const struct gateway_call *call, enum abort_reason reason)
 {
 	const bool stayed_here = call->replication == CALL_LOCAL && call->begin.after == 0;

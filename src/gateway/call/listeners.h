@@ -24,6 +24,11 @@ void gateway_call_report_slow(struct gateway_call *call, uint64_t owner);
  * them. The call keeps running. */
 void gateway_call_send_task(struct gateway_call *call);
 
+/* Send the JSON-RPC response in text to all local clients, and detach them. event is the number of
+ * the outcome in the journal, or 0. */
+void gateway_call_respond_to_subscribers(struct gateway_call *call, uint64_t event,
+                                         struct bytes_view text);
+
 /* End all subscribers in a queue of the call without a result. */
 void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribers,
                               enum abort_reason reason, const char *message);

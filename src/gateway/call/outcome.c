@@ -6,6 +6,7 @@
 #include "gateway/call/forward.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/journal.h"
+#include "gateway/call/journal_read.h"
 #include "gateway/call/journal_write.h"
 #include "gateway/call/listeners.h"
 #include "gateway/call/notify.h"
@@ -33,16 +34,12 @@ static bool must_record_delivery(const struct gateway_call *call, uint64_t event
 
 void gateway_call_respond(struct gateway_call *call, uint64_t event, struct bytes_view text)
 {
-	const struct journal_position outcome = gateway_call_position(call, event);
-	struct subscriber *s;
-
 	if (must_record_delivery(call, event, text.len))
 		gateway_call_append(
 		    call, &(struct journal_event){.type = JOURNAL_DELIVERED, .outcome = event});
 	gateway_call_send_held_notifications(call);
 	relay_send(call, FORWARD_RESPONSE, event, text);
-	while ((s = gateway_call_take_subscriber(&call->subscribers)) != NULL)
-		s->ops->respond(s, call->id, &outcome, text);
+	gateway_call_respond_to_subscribers(call, event, text);
 	gateway_call_enter(call, CALL_DONE);
 }
 
@@ -252,10 +249,14 @@ static void cancel_if_matching(struct gateway_call *call, void *arg)
 {
 	const struct cancellation *wanted = arg;
 
-	if (call->replication != CALL_JOURNALED && call->state != CALL_DONE &&
-	    memcmp(&call->session.id, wanted->session, sizeof *wanted->session) == 0 &&
-	    json_equal(call->id, wanted->id) == 1)
+	if (call->state == CALL_DONE ||
+	    memcmp(&call->session.id, wanted->session, sizeof *wanted->session) != 0 ||
+	    json_equal(call->id, wanted->id) != 1)
+		return;
+	if (call->replication != CALL_JOURNALED)
 		gateway_call_cancel_by_client(call);
+	else if (call->is_unwatched)
+		gateway_call_follow_journal(call);
 }
 
 void gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,

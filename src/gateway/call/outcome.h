@@ -55,7 +55,8 @@ bool gateway_call_can_drop_attempt(const struct gateway_call *call);
  * CALL_DONE. */
 void gateway_call_drop_attempt(struct gateway_call *call, const char *reason);
 
-/* Cancel the session's unjournaled calls with this JSON-RPC ID on this node. */
+/* Cancel the session's unjournaled calls with this JSON-RPC ID on this node. Its other calls with
+ * that ID watch their journals for the cancellation. */
 void gateway_call_cancel_local(struct gateway *gw, const struct session_id *session,
                                const json_t *id);
 

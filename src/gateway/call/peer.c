@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "gateway/call/backlog.h"
+#include "gateway/call/brief.h"
 #include "gateway/call/forward.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/journal_read.h"
@@ -155,6 +156,7 @@ static void on_attach_without_call(struct gateway *gw, uint64_t from,
 	struct bytes_view cached;
 	uint8_t group;
 
+	(void)brief_doubt_delivery(gw, &session, f->stream);
 	/* A cached response may have lost to another outcome, so the journal must refer to it. */
 	if ((f->flags & FORWARD_FETCH) != 0 &&
 	    result_cache_get(gw, &session, f->stream, &cached, &group))
@@ -256,6 +258,11 @@ static void on_owner_message(struct gateway_call *call, const struct forwarded_m
 		gateway_call_respond(
 		    call, call->forward.fetch && f->event == 0 ? call->outcome_event : f->event,
 		    f->payload);
+		break;
+	case FORWARD_EARLY:
+		call->forward.relay = 0;
+		if (!brief_pass_on_response(call, f->event, f->payload))
+			on_gone(call);
 		break;
 	case FORWARD_CANCELED:
 		call->forward.relay = 0;

@@ -24,7 +24,9 @@ void relay_reply(struct gateway *gw, uint64_t process, const struct forwarded_me
 	f.type = type;
 	f.flags = 0;
 	f.payload = payload;
-	if (backlog_send_for(gw, process, &f, group) || type != FORWARD_RESPONSE)
+	if (backlog_send_for(gw, process, &f, group))
+		return;
+	if (type != FORWARD_RESPONSE && type != FORWARD_EARLY)
 		return;
 	f.type = FORWARD_GONE;
 	f.payload = (struct bytes_view){NULL, 0};

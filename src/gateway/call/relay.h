@@ -5,8 +5,8 @@
 
 #include "gateway/call/call.h"
 
-/* Send a message to all entry nodes that wait for the call. FORWARD_RESPONSE, FORWARD_GONE and
- * FORWARD_CANCELED also close their relays. event is used by FORWARD_RESPONSE only. */
+/* Send a message to all entry nodes that wait for the call. A response, FORWARD_GONE and
+ * FORWARD_CANCELED also close their relays. event is used by responses only. */
 void relay_send(struct gateway_call *call, enum peer_message_type type, uint64_t event,
                 struct bytes_view payload);
 

@@ -22,6 +22,9 @@ static void submit_append(struct append *a)
 	a->call.head.request_id = (const uint8_t *)a->request_id;
 	a->call.head.request_id_len = sizeof a->request_id;
 	a->call.head.lifetime = a->lifetime;
+	a->call.head.guards = a->is_conditional ? GUARD_LAST_EVENT : 0;
+	a->call.head.last_event = a->target.after;
+	a->call.head.is_quiet = a->is_quiet;
 	a->call.done = on_appended;
 	if (a->marker_principal[0] != '\0')
 		gateway_create_internal_session(a->gateway, &a->call, a->marker_principal, NULL,

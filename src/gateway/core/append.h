@@ -23,6 +23,8 @@ struct append {
 	struct stream_cursor target; /* session and stream to append to */
 	uint64_t keep;               /* number of newest events to retain; 0 retains all */
 	struct lifetime lifetime;    /* optional */
+	bool is_conditional;         /* on target.after; see GUARD_LAST_EVENT */
+	bool is_quiet;               /* see struct command_header */
 	struct retained retained;    /* optional charge for event, released with it */
 	struct buf event;            /* owned */
 	/* If not empty, create target.session for this principal instead; see call/journal_write.c.

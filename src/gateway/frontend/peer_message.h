@@ -38,6 +38,7 @@ enum peer_handler {
 	X(FORWARD_STARTED, 's', CALL)                  \
 	X(FORWARD_NOTIFY, 'n', CALL)                   \
 	X(FORWARD_RESPONSE, 'e', CALL)                 \
+	X(FORWARD_EARLY, 'b', CALL)                    \
 	X(FORWARD_GONE, 'g', CALL)                     \
 	X(FORWARD_CANCELED, 'x', CALL)                 \
 	X(FORWARD_INQUIRY, 'i', CALL)                  \

@@ -111,8 +111,8 @@ static bool start_read(struct mcp_request *request)
 	return true;
 }
 
-/* Return whether a mutating request without a key is identical to a call that has an outcome, but
- * no record of its delivery. If so, *ret_stream is that call's journal. */
+/* Return whether a mutating request without a key is identical to a call that has no record of its
+ * delivery. If so, *ret_stream is that call's journal. */
 static bool matches_undelivered_call(const struct mcp_request *request, uint32_t *ret_stream)
 {
 	AUTO_BUF id = buf_with_limit(SIZE_MAX);

@@ -12,7 +12,7 @@ gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wa
   'policy_hook': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_set_alarm,--wrap=http_pool_open,--wrap=http_fetch_start'],
   'retention': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_agreed_wall_ms,--wrap=frontend_is_serving',
     '-Wl,--wrap=frontend_table_submit,--wrap=append_begin,--wrap=append_backlog'],
-  'write_ahead': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_process_id,--wrap=frontend_is_draining',
+  'write_ahead': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_process_id,--wrap=frontend_is_draining,--wrap=frontend_state_version',
     '-Wl,--wrap=frontend_state,--wrap=audit_log_format,--wrap=line_writer_status,--wrap=state_put,--wrap=state_unset'],
   'auth_check': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_agreed_wall_ms,--wrap=frontend_clocks_agree',
     '-Wl,--wrap=frontend_is_local,--wrap=frontend_is_serving,--wrap=frontend_mirror_table,--wrap=frontend_confirm',
@@ -22,7 +22,7 @@ gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wa
     '-Wl,--wrap=frontend_state_version,--wrap=frontend_read_events,--wrap=frontend_cancel_request',
     '-Wl,--wrap=audit_log_has_file,--wrap=gateway_record_call,--wrap=gateway_call_duration_max_ms,--wrap=forward_attach',
     '-Wl,--wrap=journal_report_no_room,--wrap=journal_make_room,--wrap=journal_delete,--wrap=gateway_call_notify_status',
-    '-Wl,--wrap=frontend_begin_writes,--wrap=frontend_end_writes',
+    '-Wl,--wrap=frontend_begin_writes,--wrap=frontend_end_writes,--wrap=frontend_is_rejecting,--wrap=frontend_is_draining',
     '-Wl,--wrap=gateway_create_internal_session,--wrap=append_begin,--wrap=append_retry']}
 foreach name, directory : {'access_rules': 'access', 'change_queue': 'catalog', 'revision_files': 'revision', 'write_ahead': 'audit',
   'eviction': 'call',

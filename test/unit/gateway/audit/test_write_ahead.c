@@ -37,6 +37,11 @@ WRAP(uint64_t, frontend_process_id, (UNUSED const struct frontend *f))
 	return 0;
 }
 
+WRAP(uint32_t, frontend_state_version, (UNUSED const struct frontend *f))
+{
+	return STATE_VERSION_0_12;
+}
+
 WRAP(bool, frontend_is_draining, (UNUSED const struct frontend *f))
 {
 	return false;

@@ -8,6 +8,7 @@
 
 #include "auth/vault/keyring.h"
 #include "gateway/access/rules.h"
+#include "gateway/call/brief.h"
 #include "gateway/call/call.h"
 #include "gateway/call/calls.h"
 #include "gateway/call/journal_payload.h"
@@ -45,6 +46,9 @@ static struct fixture {
 	uv_loop_t loop;
 	struct gateway gateway;
 	int64_t now_us;
+	uint32_t state_version;
+	bool is_fenced;
+	bool is_draining;
 	struct keyring keyring;
 	struct sealing_keys keys;
 
@@ -103,7 +107,17 @@ WRAP(uint64_t, frontend_process_id, (UNUSED const struct frontend *f))
 
 WRAP(uint32_t, frontend_state_version, (UNUSED const struct frontend *f))
 {
-	return STATE_VERSION_OLDEST;
+	return fixture.state_version;
+}
+
+WRAP(bool, frontend_is_rejecting, (UNUSED const struct frontend *f))
+{
+	return fixture.is_fenced;
+}
+
+WRAP(bool, frontend_is_draining, (UNUSED const struct frontend *f))
+{
+	return fixture.is_draining;
 }
 
 WRAP(bool, audit_log_has_file, (UNUSED const struct audit_log *log))
@@ -371,6 +385,7 @@ enum call_option {
 	SESSIONLESS = 8, /* its journal needs a session of its own */
 	RESENT = 16,     /* a proxy has marked it as a resend */
 	READ_ONLY = 32,  /* it runs at once, and gets a journal only if it is slow */
+	BRIEF = 64,      /* the state version allows brief calls */
 };
 
 /* Start a call. If it is mutating, it waits for its first write. The result is not referenced. */
@@ -382,6 +397,8 @@ static struct gateway_call *start_call(unsigned options)
 	json_auto_t *request = json_pack("{s:i, s:s, s:s*}", "id", 7, "method", "tools/call",
 	                                 MCP_IDEMPOTENCY_KEY, (options & KEYED) != 0 ? "k" : NULL);
 
+	if ((options & BRIEF) != 0)
+		fixture.state_version = STATE_VERSION_0_12;
 	assert_true(call_context_attach(request, &(struct call_context){.request_id = NULL}));
 	if ((options & RESENT) != 0)
 		assert_true(call_context_set_attempt(request, ATTEMPT_RESEND));
@@ -438,6 +455,7 @@ static int setup(UNUSED void **state)
 	                .process = SELF,
 	                .quotas = quota_table_new(&(struct quota_config){0})},
 	    .now_us = MINUTE_US,
+	    .state_version = STATE_VERSION_0_11,
 	    .unread = buf_with_limit(SIZE_MAX),
 	    .provider = {.start = on_start, .cancel = on_cancel},
 	    .tool = {.name = "push",
@@ -1040,4 +1058,146 @@ TEST(entry_node_holds_notifications_until_the_journal_or_the_response)
 			call->forward.relay = 0; /* there is no link to detach on */
 		reset();
 	}
+}
+
+/* --- Brief calls ----------------------------------------------------------------------------- */
+
+/* Run a brief call up to its response, after which its SENT event is pending. */
+static struct gateway_call *respond_briefly(int len)
+{
+	struct gateway_call *call = run_call(BRIEF);
+
+	complete_call(len);
+	assert_received("secret");
+	assert_true(pending_event().is_delivered);
+	return call;
+}
+
+static void assert_stores_undelivered_result(uint64_t last_event)
+{
+	assert_int_equal(pending_event().type, JOURNAL_END);
+	assert_false(pending_event().is_delivered);
+	assert_true(fixture.appends[0]->is_conditional);
+	assert_int_equal(fixture.appends[0]->target.after, last_event);
+}
+
+TEST(brief_call_waits_for_one_commit_and_reads_nothing)
+{
+	(void)respond_briefly(0);
+	assert_null(fixture.read);
+	assert_int_equal(fixture.last_event, 1);
+	assert_int_equal(pending_event().payload.len, strlen(fixture.received));
+	assert_true(fixture.appends[0]->is_conditional);
+	settle();
+	assert_int_equal(fixture.last_event, 2);
+	assert_true(queue_empty(&fixture.gateway.calls->all));
+}
+
+TEST(brief_call_does_not_run_if_its_journal_exists)
+{
+	store_begin(false, "");
+	store_event((struct journal_event){
+	    .type = JOURNAL_END, .is_delivered = true, .payload = text_view(RESPONSE)});
+	(void)start_call(BRIEF);
+	assert_true(fixture.appends[0]->is_conditional);
+	finish_append(ST_OK, RESULT_CONFLICT);
+	assert_false(fixture.appends[0]->is_conditional);
+	assert_never_runs(RESPONSE);
+}
+
+TEST(forwarded_brief_call_does_not_run_if_the_store_may_have_forgotten_an_attempt)
+{
+	fixture.request_id_floor = 2;
+	(void)start_call(BRIEF | FORWARDED);
+	assert_never_runs(CALL_DUPLICATE_MESSAGE);
+}
+
+TEST(call_that_is_not_brief_commits_its_result_first)
+{
+	static const struct {
+		unsigned options;
+		int len;
+		int64_t duration_us;
+		bool is_fenced;
+		bool is_draining;
+	} rows[] = {{.options = 0},
+	            {.options = BRIEF | KEYED},
+	            {.options = BRIEF | KEYED | RESENT},
+	            {.options = BRIEF, .len = 32 << 10},
+	            {.options = BRIEF, .duration_us = 1000000},
+	            {.options = BRIEF, .is_fenced = true},
+	            {.options = BRIEF, .is_draining = true}};
+
+	for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+		(void)run_call(rows[i].options);
+		fixture.now_us += rows[i].duration_us;
+		fixture.is_fenced = rows[i].is_fenced;
+		fixture.is_draining = rows[i].is_draining;
+		complete_call(rows[i].len);
+		assert_string_equal(fixture.received, "");
+		assert_false(pending_event().is_delivered);
+		settle();
+		assert_received("secret");
+		reset();
+	}
+}
+
+TEST(unwatched_call_reads_its_journal_once_it_is_old)
+{
+	struct gateway_call *call = run_call(BRIEF);
+
+	brief_check_call(call);
+	assert_null(fixture.read);
+	fixture.now_us += 1000000;
+	brief_check_call(call);
+	assert_true(fixture.read->cursor.confirm);
+}
+
+TEST(unwatched_call_does_not_adopt_the_journal_that_has_replaced_its_own)
+{
+	struct gateway_call *call = run_call(BRIEF);
+	struct replica_request *read;
+
+	gateway_call_cancel_local(&fixture.gateway, &session.id, call->id);
+	read = fixture.read;
+	assert_non_null(read);
+	read->on_gap(read, 5);
+	assert_received(CALL_DUPLICATE_MESSAGE);
+}
+
+TEST(fenced_node_does_not_record_a_delivery)
+{
+	struct gateway_call *call = respond_briefly(0);
+
+	finish_append(ST_FENCED, RESULT_OK);
+	assert_int_equal(fixture.n_appends, 0);
+	brief_check_call(call);
+	assert_stores_undelivered_result(1);
+}
+
+TEST(sent_result_is_stored_after_an_event_that_is_no_outcome)
+{
+	struct gateway_call *call = respond_briefly(0);
+
+	store_begin(false, "");
+	finish_append(ST_OK, RESULT_CONFLICT);
+	assert_int_equal(pending_event().type, JOURNAL_DELIVERED);
+	settle();
+	brief_check_call(call);
+	assert_stores_undelivered_result(3);
+}
+
+TEST(sent_result_without_room_still_settles_its_journal)
+{
+	(void)respond_briefly(EXPENDABLE_BYTES_MIN);
+	finish_append(ST_OK, RESULT_STORE_LIMIT);
+	assert_true(pending_event().is_delivered);
+	assert_int_equal(pending_event().payload.len, 0);
+}
+
+TEST(sent_result_is_sealed)
+{
+	use_key(OWN_KEY);
+	(void)respond_briefly(0);
+	assert_null(memmem(pending_event().payload.at, pending_event().payload.len, "secret", 6));
 }
