@@ -133,6 +133,7 @@ struct checks {
 	uint64_t *leader_processes; /* owned; leader's node_process_id() by term, or 0 if none */
 	uint64_t newest_term;       /* highest term that has had a leader */
 	uint64_t contested_term;    /* latest term won during an election for a later term */
+	uint64_t risked_term;       /* latest term whose leader tried a transfer during a fault */
 	struct vote *votes;         /* owned; hash table */
 	struct node_watch watches[SIM_NODES_MAX];
 	uint64_t max_observed_index; /* highest log index that a client has observed */

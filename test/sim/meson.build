@@ -21,7 +21,7 @@ foreach name : [
   'lost-segments', 'rollback-in-outage', 'rollback-erases-vote', 'seeds-replaced',
   'keyed-begin-in-doubt', 'stall-in-flood', 'stalled-owner', 'stalled-owner-begin',
   'removed-during-input', 'subscriptions-backoff', 'subscriptions-reset', 'transfer-to-syncing',
-  'subscriptions-outage', 'cluster-owner-cut-as-node-syncs',
+  'subscriptions-outage', 'transfer-to-cut-node', 'cluster-owner-cut-as-node-syncs',
   'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'policy-hook',
   'upstreams-flap',
   'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split', 'minority-shuts-down',
