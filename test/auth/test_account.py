@@ -90,11 +90,10 @@ def check_failures_come_from_every_node(lab, alice, bob):
 
     failures = wait_until(listed, 30, "the page has the failures of all nodes")
     assert all(re.search(r"request ID: (.*)\)", error)[1] in failures for error in errors)
-    assert (
-        failures.count("<b>tools/call</b><br>The name does not exist, or you have no access to it.")
-        == 3
-    )
-    assert not re.search("payroll|force_push", failures)
+    assert re.findall(
+        "<b>([^<]*)</b><br>The name does not exist, or you have no access to it.", failures
+    ) == ["git_force_push", "payroll_nothing", "payroll_salaries"]
+    assert not re.search("payroll[^_]|[^_]force_push", failures)
     for endpoint in ("payroll", "nothing"):
         client = lab.client("bob" if endpoint == "nothing" else "alice")
         assert (
@@ -105,7 +104,7 @@ def check_failures_come_from_every_node(lab, alice, bob):
             ).status
             == 404
         )
-    assert "payroll" not in alice.open("/account").text
+    assert not re.search("payroll[^_]", alice.open("/account").text)
     assert "None of your recent requests failed" in bob.open("/account").text
 
 
@@ -183,7 +182,10 @@ def check_every_page_names_the_company(lab, alice):
         lab.public_url + "/" in operator.open("/account").links
         and "Status page" not in pages[0].text
     )
-    assert pages[0].url == lab.public_url + "/account" and pages[2].headers["Allow"] == "POST"
+    assert (
+        pages[0].url.startswith(lab.public_url + "/account?")
+        and pages[2].headers["Allow"] == "POST"
+    )
     assert "The status page is only for operators" in pages[0].text
     assert "Ask an operator" in pages[5].text
     assert "Available paths" in anonymous.open("/nothing", headers={"Accept": "*/*"}).body

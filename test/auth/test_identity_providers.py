@@ -213,7 +213,7 @@ def test_failing_userinfo(lab, monkeypatch):
     intercept(monkeypatch, "/userinfo", lambda query: (401, None))
     lab.provider.claims.update(listed={"groups": None}, unlisted={"groups": None})
     Client(lab, "listed").redeem().refresh()
-    assert CookieBrowser(lab, "unlisted").open("/account").status == 503
+    assert CookieBrowser(lab, "unlisted").open("/account").status == 500
 
 
 @pytest.mark.parametrize("refreshable", [True, False])
@@ -329,7 +329,7 @@ def test_alarm(monkeypatch):
             "/token",
             lambda form: form.get("code") == "false" and (401, {"error": "invalid_client"}),
         )
-        assert {send_false_code(lab).status for _ in range(5)} == {503}
+        assert {send_false_code(lab).status for _ in range(5)} == {500}
         client = Client(lab, "alice").redeem()
         assert not alarm(node)
         monkeypatch.setitem(lab.provider.claims["alice"], "aud", "another")

@@ -68,6 +68,7 @@ def callback_url(browser):
 
 
 def assert_rejected(browser, page, text, status=403):
+    page = browser.follow(page)
     assert page.status == status and text in page.text and SESSION not in browser.cookies, page
 
 
@@ -102,6 +103,8 @@ def test_status_page(lab):
             == 401
         )
     direct = CookieBrowser(lab).open("/", headers={"Host": "127.0.0.1"})
+    assert direct.links == [lab.public_url + "/", lab.public_url + "/?key"]
+    direct = CookieBrowser(lab).open("/?key", headers={"Host": "127.0.0.1"})
     assert direct.status == 401 and direct.headers["WWW-Authenticate"].startswith("Basic")
     assert lab.wait_record(tool="sign-in", user="alice@example.com", outcome="ok")["groups"] == [
         "dev"
@@ -114,7 +117,7 @@ def test_status_page(lab):
     assert not signed_in(browser)
     guest, _ = attempt(lab, "guest")
     assert (
-        guest.open("/").url == lab.public_url + "/account"
+        guest.open("/").url.startswith(lab.public_url + "/account?")
         and "operator role" in guest.open("/page/live.html").text
     )
 
@@ -126,7 +129,7 @@ def test_state(lab):
     assert_rejected(victim, victim.open(stolen), "not started in this browser")
     own = callback_url(victim)
     assert_rejected(victim, victim.open(stolen), "not started in this browser")
-    victims, attackers = victim.history[-2].query(), attacker.history[-1].query()
+    victims, attackers = victim.history[-3].query(), attacker.history[-1].query()
     callback = lab.public_url + "/sign-in/callback"
     for changed, text in (
         ({"code": attackers["code"]}, "no longer accepts"),
@@ -207,11 +210,11 @@ def test_signature_and_userinfo(lab, monkeypatch):
 
 
 def test_provider_changes(lab, monkeypatch):
-    """an outage is a 503 that a reload repairs, and a new signing key is fetched"""
+    """an outage leaves the sign-in pending, and a new signing key is fetched"""
     browser = CookieBrowser(lab, "dora")
     url = callback_url(browser)
     monkeypatch.setattr(lab.provider, "down", True)
-    assert_rejected(browser, browser.open(url), "token endpoint failed", 503)
+    assert_rejected(browser, browser.open(url), "token endpoint failed", 500)
     lab.provider.down = False
     keys = lab.provider.documents["/jwks"]["keys"]
     keys.append({**keys[0], "kid": "second"})
@@ -245,11 +248,15 @@ def test_false_codes(lab, monkeypatch):
                 )
                 for _ in range(33)
             ]
+            # Once all but the five that the limit admits are refused, no other sets a cookie.
+            wait_until(lambda: sum(sent.done() for sent in flood) >= 28, WAIT_TIMEOUT_S)
             assert_rejected(
                 attacker,
-                next(concurrent.futures.as_completed(flood)).result(),
+                attacker.request(
+                    "GET", false, headers={"X-Forwarded-For": "203.0.113.1"}, node=node
+                ),
                 "from this address",
-                503,
+                429,
             )
             assert (
                 victim.request(
@@ -325,7 +332,7 @@ def test_sessions_end(lab):
     assert laptop.post("/sign-out", {"csrf": "0" * 64}).status == 403 and signed_in(laptop)
     assert (
         "signed out" in laptop.submit(laptop.open("/account"), "Sign out").text
-        and not laptop.cookies
+        and SESSION not in laptop.cookies
     )
     stream.read()
     laptop.cookies = cookies

@@ -49,11 +49,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.rfile.read()
 
     def do_GET(self):
+        if "/callback" in self.path:
+            self.do_POST()
+            return
         self.respond(404 if self.server.is_draining else 200, self.server.scene.health)
 
     def do_POST(self):
         scene = self.server.scene
-        body = self.rfile.read(int(self.headers["Content-Length"]))
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         scene.marks.append(",".join(self.headers.get_all(MARK, [])))
         scene.hosts.append(self.server.host)
         scene.copies.add((self.headers["Idempotency-Key"], body))
@@ -548,3 +551,27 @@ def test_haproxy_configurations_agree():
         r"tcp-request connection reject .* fe_conn "
     )
     assert directives(chart, local) == directives(plain, local)
+
+
+@pytest.mark.parametrize("name", ALL)
+def test_callbacks(lab, name):
+    """a callback that may have reached a provider is never sent as a first attempt again"""
+
+    def marks_after(path, *steps):
+        scene.expect(*steps)
+        with scene.connect() as connection:
+            connection.request("GET", path + "?code=once")
+            assert connection.getresponse().status == steps[-1]
+        return scene.marks
+
+    with behind(lab, name) as scene:
+        for path in "/sign-in/callback", "/connect/callback/notes":
+            assert marks_after(path, 500) == ["first"]
+            first, second = marks_after(path, CRASH, 303)
+            assert first == "first"
+            assert second not in ("first", "unknown", "direct", "")
+        if name == "nginx":  # it has no health checks, so it keeps trying such nodes
+            assert marks_after(path, FENCED, 303) == ["first", "first"]
+        scene.nodes[0].kill()
+        for _ in range(6):
+            assert marks_after(path, 303) == ["first"]

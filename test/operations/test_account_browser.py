@@ -80,7 +80,7 @@ def check_other_pages(lab, browser):
     assert browser.run(background, ".warning") != success
     for path, text in (
         ("nothing", "Page not found"),
-        ("connect", "Not connected"),
+        ("connect", "Cannot connect the server"),
         ("page/live.html", "Access denied"),
     ):
         browser.open(f"{lab.public_url}/{path}")

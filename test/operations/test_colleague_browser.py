@@ -14,7 +14,7 @@ import fabric
 import team
 from audit import Audited
 from browser import PHONE, Browser
-from browser_input import click, paste, save_screenshot
+from browser_input import click, other_tab, paste, reload_until, save_screenshot
 from lab import TOP, WAIT_TIMEOUT_S, build_directory, server_path, wait_until
 from oauth_servers import ProtectedUpstream
 from sign_in_cluster import SignInCluster, write_private
@@ -89,31 +89,10 @@ def save_token(browser, token):
     enter(browser, "[name=secret]", token)
 
 
-@contextlib.contextmanager
-def other_tab(browser, url):
-    """The tab opens in a window of its own, so that the first one stays visible."""
-    window = browser.session + "/window"
-    first = browser.request("GET", window)
-    second = browser.request("POST", window + "/new", type="window")["handle"]
-    browser.request("POST", window, handle=second)
-    browser.open(url)
-    yield
-    browser.request("DELETE", window)
-    browser.request("POST", window, handle=first)
-
-
 def sign_out_elsewhere(site):
     with other_tab(site.browser, site.public_url + "/account"):
         click(site.browser, "[action$=sign-out] button")
         site.browser.await_text("You are signed out")
-
-
-def reload_until(browser, text, selector):
-    def shows():
-        browser.request("POST", browser.session + "/refresh")
-        return text in browser.text(selector)
-
-    wait_until(shows, WAIT_TIMEOUT_S, f"the reloaded page shows {text!r}")
 
 
 def test_expired_token(site, browser):

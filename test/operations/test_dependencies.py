@@ -150,7 +150,7 @@ def test_sign_in_provider(web, fault):
         client = Client(lab, "alice").redeem()
         with outage:
             assert client.try_refresh(node).status == 503
-            assert CookieBrowser(lab, "bob").open("/sign-in").status == 503
+            assert CookieBrowser(lab, "bob").open("/sign-in").status == 500
             wait_alarm(node, "sign_in", provoke=lambda: client.try_refresh(node))
             wait_works(client.user(node), "web_remember")
             restart_all(lab)

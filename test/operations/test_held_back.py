@@ -239,7 +239,7 @@ def test_missing_list_ends_no_login(broken, allow):
         lab.replace(node)
         wait_until(lambda: alarm(node, "access_denied"), WAIT_TIMEOUT_S, "the alarm")
         assert alice.statuses() == {alice.try_refresh().status} == {503}
-        assert CookieBrowser(lab, "bob").open("/sign-in").status == 503
+        assert CookieBrowser(lab, "bob").open("/sign-in").status == 500
         lab.put("rules.json", good)
         wait_until(lambda: not alarm(node, "access_denied"), WAIT_TIMEOUT_S, "the rules load")
         alice.refresh().user(node).initialize()

@@ -323,7 +323,7 @@ class Account:
             WAIT_TIMEOUT_S,
         )[0]
         link = re.search(r"then retry: (\S+)", self.user.call(tool))[1]
-        assert "is connected" in self.browser.open(link).text
+        assert re.search("is connected|Connected .* through", self.browser.open(link).text)
 
     def check(self):
         """Use all of them on every node, with the current access token and then with a refreshed one."""

@@ -216,7 +216,7 @@ def fill_every_table(lab, contents, tree):
         WAIT_TIMEOUT_S,
         "every table has a row",
     )
-    assert lab.rows()["key_uses"] == len(contents["expiring_keys"])
+    assert lab.rows()["key_uses"] >= len(contents["expiring_keys"])
 
 
 def finish(lab, contents, made):

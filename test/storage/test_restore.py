@@ -121,6 +121,8 @@ def test_nobody_is_admitted_until_keys_are_reinstated(tmp_path):
         for node in lab.nodes:
             assert statuses(node) == [503] * len(credentials)
             assert browser.request("GET", "/sign-in", node=node).status == 503
+            refusal = browser.post("/oauth/token", {"grant_type": "refresh_token"}, node)
+            assert (refusal.status, refusal.json()["error"]) == (503, "temporarily_unavailable")
         assert b"key reinstate" in team.NodeClient(first, key=agent).post("tools/list").read()
         page = browser.request("GET", "/page/events", headers={"Authorization": f"Bearer {agent}"})
         assert page.status == 503

@@ -4,9 +4,10 @@
 #include <string.h>
 
 enum {
-	RETRY_DELAY_MS = 500,   /* between a failed recheck and the next one */
-	SETTLE_MAX_MS = 600000, /* how long to keep trying to store the result of a recheck */
-	VERIFIER_MIN = 43,      /* RFC 7636, 4.1 */
+	RETRY_DELAY_MS = 500,    /* between a failed recheck and the next one */
+	RESEND_DELAY_MS = 10000, /* added to that for a load balancer's resends */
+	SETTLE_MAX_MS = 600000,  /* how long to keep trying to store the result of a recheck */
+	VERIFIER_MIN = 43,       /* RFC 7636, 4.1 */
 };
 
 /* A login that is not refreshed for this long ends. */
@@ -226,6 +227,10 @@ static enum exchange_action claim_provider_token(struct exchange *exchange,
 	enum { CLAIM_AHEAD_MAX_MS = 3600 * 1000 }; /* beyond this, the clocks were set back since */
 	struct login *login = &exchange->login;
 
+	if (exchange->request.is_resend && now_ms < login->claim_ends_ms + RESEND_DELAY_MS)
+		return finish(
+		    exchange, OUTCOME_UNAVAILABLE,
+		    "the identity provider has not confirmed this login: try again later");
 	if (exchange->has_claimed || now_ms - exchange->started_ms >= EXCHANGE_WAIT_MS)
 		return finish(exchange, OUTCOME_UNAVAILABLE,
 		              "another refresh of this login is waiting for the identity provider");

@@ -36,6 +36,8 @@ struct token_request {
 	const char *resource; /* a path, as in struct login_grant */
 	/* Only recheck the login token.id, for another login of its user. No tokens are issued. */
 	bool on_behalf;
+	/* A load balancer has repeated the request, so it must not repeat a recheck that failed. */
+	bool is_resend;
 };
 
 /* What the caller must do next. */

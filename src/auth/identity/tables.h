@@ -47,8 +47,8 @@ bool accounts_are_linked(const json_t *a, const json_t *b);
 /* last_use_table maps the name of a user to a JSON object with "used_ms", a Unix time within an
  * hour of their latest request. A row expires after a year. */
 
-/* key_uses_table maps the public ID of an API key to such an object, but records only requests from
- * api_key_warning_ms() on. A row expires after API_KEY_NOTICE_MS. */
+/* key_uses_table maps the public ID of an API key to such an object, but without an account page,
+ * it records only requests from api_key_warning_ms() on. A row expires after API_KEY_NOTICE_MS. */
 
 /* restored_table has the row RESTORED_KEY, whose value is empty, from a restore until `erlmcp-admin
  * key reinstate`. Meanwhile no client is admitted, because the backup lacks any later blocks and

@@ -90,16 +90,29 @@ json_t *authorization_begin(const struct authorization_request *request, struct 
 	return NULL;
 }
 
+static bool has_state(const json_t *pending, struct http_text query)
+{
+	const char *state = json_opt_str(pending, "state");
+	char value[AUTHORIZATION_RANDOM_SIZE];
+
+	return state != NULL && form_field(query, "state", value, sizeof value) == ST_OK &&
+	       strlen(value) == strlen(state) && CRYPTO_memcmp(value, state, strlen(state)) == 0;
+}
+
+int64_t authorization_began_ms(const json_t *pending, struct http_text query)
+{
+	if (!has_state(pending, query))
+		return 0;
+	return json_get_int(pending, "expires_ms") - (int64_t)AUTHORIZATION_LIFETIME_S * 1000;
+}
+
 bool authorization_read_response(const json_t *pending, struct http_text query, int64_t now_ms,
                                  char ret_code[AUTHORIZATION_CODE_SIZE],
                                  struct oauth_error *ret_error)
 {
-	const char *state = json_opt_str(pending, "state");
-	char value[AUTHORIZATION_RANDOM_SIZE];
 	const char *problem;
 
-	if (state == NULL || form_field(query, "state", value, sizeof value) != ST_OK ||
-	    strlen(value) != strlen(state) || CRYPTO_memcmp(value, state, strlen(state)) != 0)
+	if (!has_state(pending, query))
 		problem = "the response does not belong to this browser's latest attempt";
 	else if (now_ms >= json_get_int(pending, "expires_ms"))
 		problem = "the attempt has expired";

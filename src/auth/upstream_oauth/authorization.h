@@ -40,6 +40,9 @@ struct authorization_request {
  * missing or not UTF-8, or if url has failed. */
 json_t *authorization_begin(const struct authorization_request *request, struct buf *url);
 
+/* Return the Unix time at which the flow began if query has its state, or else 0. */
+int64_t authorization_began_ms(const json_t *pending, struct http_text query);
+
 /* Check the query of an authorization response at the Unix time now_ms, and store its code in
  * ret_code. Returns false, with the reason in *ret_error, if it must be rejected. */
 bool authorization_read_response(const json_t *pending, struct http_text query, int64_t now_ms,

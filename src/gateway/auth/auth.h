@@ -86,6 +86,7 @@ struct authentication {
 struct known_key {
 	json_t *identity;
 	char hash[API_KEY_HASH_SIZE];
+	int64_t created_ms; /* Unix time */
 	int64_t warning_ms; /* see api_key_warning_ms() */
 };
 
@@ -200,7 +201,8 @@ void auth_monitor(struct authentication *a);
  * until the next reply from the replica. Returns ST_NOMEM if the mirror is lost. */
 CHECKED enum status auth_find_key(struct gateway *gw, const char *id, const struct known_key **ret);
 
-/* Return a new array with the encoded identities of a user's API keys, including expired ones. */
+/* Return a new array with the encoded identities of a user's API keys, including expired ones. Each
+ * also has the Unix times "created_ms" and "used_ms", which is 0 unless key_uses_table has it. */
 json_t *auth_list_keys(struct gateway *gw, const char *user);
 
 /* Return a new object whose keys are all the principals that the cluster has a record of. */

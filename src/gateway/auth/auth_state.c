@@ -14,6 +14,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
+#include "replication/store/store.h"
 
 enum {
 	RECHECK_INTERVAL_MS = 1000,
@@ -30,6 +31,7 @@ struct auth_state {
 	struct table_mirror logins;
 	struct table_mirror provider_users;
 	struct table_mirror last_uses;
+	struct table_mirror last_key_uses;
 	struct table_mirror restored;
 	json_t *keys_by_user;          /* see index_row() */
 	json_t *logins_by_user;        /* likewise */
@@ -129,11 +131,18 @@ const struct table_mirror *auth_last_uses(const struct gateway *gw)
 	return &gw->auth->last_uses;
 }
 
-static bool has_expiring_key(struct gateway *gw, const struct user_identity *identity)
+/* The account page shows every key's last use. To earlier releases, a row means that a key is used
+ * while it is about to expire. */
+static bool must_note_key_use(struct gateway *gw, const struct user_identity *identity)
 {
 	const struct known_key *key = NULL;
 
-	if (identity->key_id == NULL || identity->expires_ms == 0)
+	if (identity->key_id == NULL)
+		return false;
+	if (gw->config.account_url != NULL &&
+	    frontend_state_version(gw->frontend) >= STATE_VERSION_0_12)
+		return true;
+	if (identity->expires_ms == 0)
 		return false;
 	if (auth_find_key(gw, identity->key_id, &key) != ST_OK || key == NULL)
 		return false;
@@ -146,7 +155,7 @@ void auth_note_use(const struct authentication *a)
 	struct auth_state *s = a->gateway->auth;
 
 	last_use_note(&s->uses, identity->user, is_from_jwt(identity) ? &a->caller : NULL);
-	if (has_expiring_key(a->gateway, identity))
+	if (must_note_key_use(a->gateway, identity))
 		last_use_note(&s->key_uses, identity->key_id, NULL);
 }
 
@@ -548,8 +557,9 @@ static void *decode_key(const struct table_row *row)
 	json_auto_t *record = json_parse(row->value);
 	struct known_key *key = xmalloc(sizeof *key);
 
-	key->warning_ms = api_key_warning_ms((struct validity){json_get_int(record, "created_ms"),
-	                                                       json_get_int(record, "expires_ms")});
+	key->created_ms = json_get_int(record, "created_ms");
+	key->warning_ms = api_key_warning_ms(
+	    (struct validity){key->created_ms, json_get_int(record, "expires_ms")});
 	key->identity = api_key_record_parse(row->value, key->hash);
 	if (key->identity != NULL)
 		return key;
@@ -568,6 +578,19 @@ enum status auth_find_key(struct gateway *gw, const char *id, const struct known
 	return ST_OK;
 }
 
+static json_t *describe_key(struct gateway *gw, const char *id, const struct known_key *key)
+{
+	const struct table_row *row =
+	    table_mirror_find(&gw->auth->last_key_uses, id, frontend_agreed_wall_ms(gw->frontend));
+	json_auto_t *use = row != NULL ? json_parse(row->value) : NULL;
+	json_t *description = json_copy(key->identity);
+
+	(void)json_object_set_new(description, "created_ms", json_integer(key->created_ms));
+	(void)json_object_set_new(description, "used_ms",
+	                          json_integer(json_get_int(use, "used_ms")));
+	return description;
+}
+
 json_t *auth_list_keys(struct gateway *gw, const char *user)
 {
 	struct table_mirror *keys = &gw->auth->keys;
@@ -580,7 +603,7 @@ json_t *auth_list_keys(struct gateway *gw, const char *user)
 		    table_mirror_decoded(keys, table_mirror_find(keys, id, 0));
 
 		if (key != NULL)
-			(void)json_array_append(list, key->identity);
+			(void)json_array_append_new(list, describe_key(gw, id, key));
 	}
 	return list;
 }
@@ -872,6 +895,8 @@ void auth_state_open(struct gateway *gw)
 	if (gw->config.account_url != NULL) {
 		frontend_mirror_table(gw->frontend, &s->logins);
 		frontend_mirror_table(gw->frontend, &s->provider_users);
+		s->last_key_uses.table = &key_uses_table;
+		frontend_mirror_table(gw->frontend, &s->last_key_uses);
 	}
 }
 
@@ -884,6 +909,7 @@ void auth_state_free(struct auth_state *s)
 	table_mirror_close(&s->logins);
 	table_mirror_close(&s->provider_users);
 	table_mirror_close(&s->last_uses);
+	table_mirror_close(&s->last_key_uses);
 	table_mirror_close(&s->restored);
 	json_decref(s->issued);
 	json_decref(s->keys_by_user);

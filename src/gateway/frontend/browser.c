@@ -13,7 +13,7 @@ static void respond(struct frontend *f, uint64_t connection, struct http_respons
 {
 	static const char failure[] = "The response is invalid or too large. Report this to the "
 	                              "operator of this server.\n";
-	struct http_field headers[FIXED_HEADERS + BROWSER_COOKIES_MAX + 2] = {
+	struct http_field headers[FIXED_HEADERS + BROWSER_COOKIES_MAX + 3] = {
 	    {"Content-Security-Policy", NULL},
 	    {"X-Frame-Options", "DENY"},
 	    {"X-Content-Type-Options", "nosniff"},
@@ -33,6 +33,8 @@ static void respond(struct frontend *f, uint64_t connection, struct http_respons
 	}
 	if (extra != NULL)
 		headers[n_headers++] = *extra;
+	if (response.code == 503)
+		headers[n_headers++] = (struct http_field){"Erlmcp-Dispatched", "no"};
 	for (size_t i = 0; i < n_headers; i++)
 		complete = complete && headers[i].value != NULL;
 	response.headers = headers;
@@ -86,6 +88,14 @@ bool frontend_wants_page(const struct http_head *head)
 	const struct http_text *accept = http_header(head, "accept");
 
 	return accept != NULL && http_list_contains(accept, "text/html");
+}
+
+bool frontend_is_resend(const struct http_head *head)
+{
+	const struct http_text *mark = http_header(head, "erlmcp-attempt");
+
+	return mark != NULL && !http_text_equals(mark, "first") &&
+	       !http_text_equals(mark, "unknown") && !http_text_equals(mark, "direct");
 }
 
 static const char *error_title(unsigned code)

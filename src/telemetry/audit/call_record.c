@@ -150,6 +150,8 @@ void call_record_begin_json(struct buf *b, const struct call_record *record)
 	                       call_outcome_name(record->outcome));
 	if (record->unknown_name)
 		put_literal(b, ",\"unknown_name\":true");
+	if (record->requested != NULL)
+		call_record_put_member(b, "requested", record->requested);
 	if (record->detail != NULL)
 		call_record_put_member(b, "detail", record->detail);
 	if (record->traceparent != NULL)
@@ -177,6 +179,7 @@ bool call_record_decode(const json_t *json, struct call_record *ret)
 	                            .method = json_opt_str(json, "method"),
 	                            .upstream = json_opt_str(json, "upstream"),
 	                            .tool = json_opt_str(json, "tool"),
+	                            .requested = json_opt_str(json, "requested"),
 	                            .node = json_opt_str(json, "node"),
 	                            .traceparent = json_opt_str(json, "traceparent"),
 	                            .outcome = call_outcome_parse(json_opt_str(json, "outcome")),

@@ -57,6 +57,8 @@ struct call_record {
 	/* The provider's own name for the tool or prompt, or the URI or template that it lists.
 	 * Unless `listed` is set, the client chose it, and it is unfit for a metric label. */
 	const char *tool;
+	const char
+	    *requested;   /* the client's name for a tool or prompt that is denied or unknown */
 	const char *node; /* name of the node that executed or denied the call */
 	/* Why it failed or was denied. It may hold secrets, so call_record_begin_json() omits it.
 	 */

@@ -8,18 +8,15 @@
 #include "gateway/audit/audit.h"
 #include "gateway/audit/client.h"
 #include "gateway/auth/auth.h"
-#include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/alloc.h"
 #include "lib/base/array.h"
 #include "lib/base/user_name.h"
 #include "lib/web/csrf.h"
 #include "lib/web/form.h"
-#include "lib/web/html.h"
-#include "lib/web/page.h"
-#include "node/feature/account/notice.h"
 #include "node/feature/authorization_server/logins.h"
 #include "node/feature/secrets/personal.h"
+#include "node/feature/sign_in/result.h"
 #include "node/feature/sign_in/sign_in.h"
 #include "node/feature/upstream_oauth/grants.h"
 
@@ -40,13 +37,16 @@ struct change {
 
 struct action {
 	const char *name;
-	enum account_notice notice;
-	const char *if_lost; /* see account_describe_lost_action() */
+	enum result_claim claim; /* of a success */
+	const char *if_done;
+	const char *if_lost; /* for a user without a session */
 	/* Start the change, which ends with finish_change(). */
 	void (*start)(struct change *change, const struct caller *caller, struct http_text form);
 };
 
-/* How a change that has not succeeded is reported. */
+/* How a change that was not made is reported. A removal that finds nothing, such as the second of
+ * two clicks, has the code 200, because the user has what they asked for. ST_EXISTS stands for a
+ * target that is not the user's. */
 struct failure {
 	enum status st;
 	unsigned code;
@@ -63,24 +63,19 @@ static const struct failure *find_failure(enum status st)
 	    {ST_INVALID, 400, CALL_OUTCOME_INVALID,
 	     "The token was not saved: each field needs one line of ASCII text, with up to 4096 "
 	     "characters in total."},
-	    {ST_NOT_FOUND, 404, CALL_OUTCOME_INVALID,
-	     "Your account has no such item. It may have been removed already."},
+	    {ST_NOT_FOUND, 200, CALL_OUTCOME_INVALID, "The item had been removed already."},
+	    {ST_EXISTS, 404, CALL_OUTCOME_INVALID, "Your account has no such item."},
 	    {ST_UNSUPPORTED, 503, CALL_OUTCOME_UNAVAILABLE,
 	     "The token cannot be encrypted. Ask an operator to check the key file."},
 	    {ST_BUSY, 503, CALL_OUTCOME_UNAVAILABLE,
 	     "Too many changes are in progress. Nothing was changed; try again."},
-	    {ST_OK, 503, CALL_OUTCOME_UNKNOWN, /* any other status */
+	    {ST_OK, 500, CALL_OUTCOME_UNKNOWN, /* any other status */
 	     "The cluster did not confirm the change. Check your account, and try again."}};
 	const struct failure *failure = failures;
 
 	while (failure->st != st && failure->st != ST_OK)
 		failure++;
 	return failure;
-}
-
-void account_send_error(struct frontend *f, uint64_t connection, unsigned code, const char *message)
-{
-	frontend_send_error_page(f, connection, code, "Your account", message);
 }
 
 /* The target of a failed change is arbitrary text, perhaps a secret, so it is not recorded. */
@@ -106,30 +101,27 @@ static void audit_change(const struct change *change, const struct failure *fail
 }
 
 /* The account page would only ask for a key, without saying why. */
-static void send_session_key_revoked(struct frontend *f, uint64_t connection)
-{
-	struct buf html;
-
-	page_begin(&html, "You are signed out");
-	html_printf(&html,
-	            "<p class=\"notice\" role=\"status\">%s</p>"
-	            "<p>You had signed in with it. Clients that use it no longer work. If you have "
-	            "no other key, ask an operator for a new one.</p>"
-	            "<p><a class=\"button\" href=\"%s/sign-in\">Sign in with another key</a></p>",
-	            account_notice_text(NOTICE_KEY_REVOKED), sign_in_base_url());
-	frontend_send_page(f, connection, 200, &html, NULL);
-}
+static const struct page_result session_key_revoked = {
+    .status = 200,
+    .claim = CLAIM_SIGNED_OUT,
+    .title = "You are signed out",
+    .message = "The key is revoked.\nYou had signed in with it. Clients that use it no longer "
+               "work. If you have no other key, ask an operator for a new one.",
+    .sign_in = "Sign in with another key"};
 
 static void send_outcome(const struct change *change, const struct failure *failure)
 {
-	struct frontend *f = change->gateway->frontend;
+	struct page_result result = session_key_revoked;
 
-	if (failure != NULL)
-		account_send_error(f, change->connection, failure->code, failure->message);
-	else if (change->ends_session)
-		send_session_key_revoked(f, change->connection);
-	else
-		account_redirect(f, change->connection, change->action->notice);
+	if (failure != NULL && failure->code != 200)
+		result = (struct page_result){
+		    .status = failure->code, .title = "Your account", .message = failure->message};
+	else if (!change->ends_session)
+		result = (struct page_result){.status = 200,
+		                              .claim = change->action->claim,
+		                              .upstream = change->target,
+		                              .message = change->action->if_done};
+	result_send(change->gateway->frontend, change->connection, &result, NULL);
 }
 
 /* Audit the outcome of a struct change, respond and free it. */
@@ -140,7 +132,7 @@ static void finish_change(void *arg, enum status st)
 	const struct failure *failure = st == ST_OK ? NULL : find_failure(st);
 	char limit[TABLE_FULL_SIZE];
 	char message[2 * TABLE_FULL_SIZE];
-	const struct failure full = {ST_LIMIT, 503, CALL_OUTCOME_UNAVAILABLE, message};
+	const struct failure full = {ST_LIMIT, 500, CALL_OUTCOME_UNAVAILABLE, message};
 
 	if (st == ST_LIMIT) {
 		(void)snprintf(
@@ -173,7 +165,7 @@ static void save_secret(struct change *change, const struct caller *caller, stru
 		st = personal_secret_put(change->gateway->frontend, &change->write, change->user,
 		                         change->target, form);
 	if (st != ST_OK)
-		finish_change(change, st);
+		finish_change(change, st == ST_NOT_FOUND ? ST_EXISTS : st);
 }
 
 static void delete_secret(struct change *change, const struct caller *caller, struct http_text form)
@@ -211,10 +203,11 @@ static void revoke_key(struct change *change, const struct caller *caller, struc
 	enum status st = auth_find_key(change->gateway, change->target, &key);
 
 	(void)form;
-	if (st == ST_OK &&
-	    (key == NULL ||
-	     !user_names_equal(user_identity_decode(key->identity).user, caller->identity.user)))
+	if (st == ST_OK && key == NULL)
 		st = ST_NOT_FOUND;
+	if (st == ST_OK &&
+	    !user_names_equal(user_identity_decode(key->identity).user, caller->identity.user))
+		st = ST_EXISTS;
 	if (st != ST_OK) {
 		finish_change(change, st);
 		return;
@@ -231,12 +224,17 @@ static void revoke_key(struct change *change, const struct caller *caller, struc
 static const struct action *find_action(struct http_text form)
 {
 	static const struct action actions[] = {
-	    {"save_secret", NOTICE_TOKEN_SAVED, "Your token was not saved.", save_secret},
-	    {"delete_secret", NOTICE_TOKEN_DELETED, "Your token was not deleted.", delete_secret},
-	    {"disconnect", NOTICE_DISCONNECTED, "The account was not disconnected.", disconnect},
-	    {"revoke_client", NOTICE_CLIENT_REVOKED, "The client was not signed out.",
-	     revoke_client},
-	    {"revoke_key", NOTICE_KEY_REVOKED, "The key was not revoked.", revoke_key}};
+	    {"save_secret", CLAIM_TOKEN_SAVED,
+	     "Your token is saved, and applies from your next call.", "Your token was not saved.",
+	     save_secret},
+	    {"delete_secret", CLAIM_NO_TOKEN, "Your token is deleted.",
+	     "This request deleted no token.", delete_secret},
+	    {"disconnect", CLAIM_NOT_CONNECTED, "The account is disconnected.",
+	     "This request disconnected no account.", disconnect},
+	    {"revoke_client", CLAIM_NOTHING, "The client is signed out.",
+	     "This request signed no client out.", revoke_client},
+	    {"revoke_key", CLAIM_NOTHING, "The key is revoked.", "This request revoked no key.",
+	     revoke_key}};
 	char name[ACTION_NAME_SIZE];
 
 	if (form_field(form, "action", name, sizeof name) != ST_OK)
@@ -248,15 +246,8 @@ static const struct action *find_action(struct http_text form)
 	return NULL;
 }
 
-const char *account_describe_lost_action(const struct http_request *request)
-{
-	const struct action *action = find_action(form_of_body(request));
-
-	return action != NULL ? action->if_lost : "Nothing was changed.";
-}
-
-void account_run_action(struct frontend *f, uint64_t connection, const struct http_request *request,
-                        const struct browser_session *session)
+static void start_change(struct frontend *f, uint64_t connection,
+                         const struct http_request *request, const struct browser_session *session)
 {
 	const struct http_text form = form_of_body(request);
 	struct change *change = xcalloc(1, sizeof *change);
@@ -276,4 +267,30 @@ void account_run_action(struct frontend *f, uint64_t connection, const struct ht
 		finish_change(change, ST_MALFORMED);
 	else
 		change->action->start(change, &session->caller, form);
+}
+
+/* Return whether a form repeats the revocation that has ended its own session. */
+static bool repeats_revocation(struct frontend *f, const struct http_request *request,
+                               const struct action *action)
+{
+	char target[TARGET_SIZE];
+
+	return action != NULL && action->start == revoke_key &&
+	       form_field(form_of_body(request), "target", target, sizeof target) == ST_OK &&
+	       browser_session_lost_key(f, &request->head, target);
+}
+
+void account_run_action(struct frontend *f, uint64_t connection, const struct http_request *request)
+{
+	const struct action *action = find_action(form_of_body(request));
+	const struct browser_session *session;
+
+	if (repeats_revocation(f, request, action)) {
+		result_send(f, connection, &session_key_revoked, NULL);
+		return;
+	}
+	session = sign_in_require(f, connection, request,
+	                          action != NULL ? action->if_lost : "Nothing was changed.");
+	if (session != NULL)
+		start_change(f, connection, request, session);
 }

@@ -8,16 +8,9 @@
 
 #include "node/feature/sign_in/session.h"
 
-/* Check and run the action of a POST request, and audit it. Responds, now or later, with an error
- * page or a redirect to the account page. */
-void account_run_action(struct frontend *f, uint64_t connection, const struct http_request *request,
-                        const struct browser_session *session);
-
-/* Return the static sentence that tells a user without a session what their form has not done. */
-const char *account_describe_lost_action(const struct http_request *request);
-
-/* Send an error page with a link to the account page. */
-void account_send_error(struct frontend *f, uint64_t connection, unsigned code,
-                        const char *message);
+/* Check and run the action of a POST request that browser_session_admit() has admitted, and audit
+ * it. Responds, now or later, with a result (sign_in/result.h). */
+void account_run_action(struct frontend *f, uint64_t connection,
+                        const struct http_request *request);
 
 #endif

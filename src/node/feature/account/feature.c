@@ -11,7 +11,6 @@
 #include "lib/web/page.h"
 #include "node/feature/account/actions.h"
 #include "node/feature/account/failure_search.h"
-#include "node/feature/account/notice.h"
 #include "node/feature/account/view.h"
 #include "node/feature/list.h"
 #include "node/feature/sign_in/sign_in.h"
@@ -34,7 +33,8 @@ struct page_load {
 	struct failure_search failures;
 	struct replica_request read;
 	uint64_t principal; /* gateway_principal_digest() */
-	enum account_notice notice;
+	struct page_result result;
+	json_t *result_strings; /* NULL if there is no result */
 };
 
 static void free_page_load(struct frontend_client *client)
@@ -43,6 +43,7 @@ static void free_page_load(struct frontend_client *client)
 
 	frontend_cancel_request(client->frontend, &load->read);
 	failure_search_close(&load->failures);
+	json_decref(load->result_strings);
 	free(load);
 }
 
@@ -56,15 +57,33 @@ static void send_account_page(const struct page_load *load, const struct browser
 	                            .caller = &session->caller,
 	                            .failures = &load->failures,
 	                            .csrf_token = token,
-	                            .notice = load->notice};
+	                            .result = load->result_strings != NULL ? &load->result : NULL};
 	struct buf html;
+	unsigned status;
 
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &overrides) == ST_OK)
 		view.overrides = &overrides;
 	csrf_token(session->id, token);
-	account_render(&html, &view);
-	frontend_send_page(f, load->client.connection, 200, &html,
-	                   load->notice != NOTICE_NONE ? account_notice_deletion : NULL);
+	status = account_render(&html, &view);
+	frontend_send_page(f, load->client.connection, status, &html, NULL);
+}
+
+/* Signing in by itself could undo a sign-out, or repeat a failure without end. */
+static void send_without_session(struct frontend *f, uint64_t connection,
+                                 const struct page_result *result)
+{
+	static const struct page_result signed_out = {
+	    .status = 403,
+	    .title = "You are not signed in",
+	    .message = "This browser has no session. Signing in needs cookies.",
+	    .sign_in = "Sign in"};
+	/* Chromium's Back button restores the account page from memory, unless more cookies have
+	 * changed since than the redirects that led to that page had set. */
+	static const struct cookie renewal[] = {{SIGNED_OUT_COOKIE, "1", SIGNED_OUT_COOKIE_S}, {0}};
+
+	if (result->title == NULL)
+		result = &signed_out;
+	result_send_page(f, connection, result, result->status == 200 ? renewal : NULL);
 }
 
 static void on_overrides_read(struct replica_request *read, const struct ipc_reply *reply)
@@ -75,11 +94,14 @@ static void on_overrides_read(struct replica_request *read, const struct ipc_rep
 	const struct browser_session *session = browser_session_of(f, connection);
 
 	frontend_detach(&load->client);
-	if (reply->outcome == IPC_REJECTED)
-		account_send_error(f, connection, 503,
-		                   "This node cannot reach its cluster. Try again in a moment.");
+	if (reply->outcome == IPC_REJECTED && load->result.status >= 400)
+		result_send_page(f, connection, &load->result, NULL);
+	else if (reply->outcome == IPC_REJECTED)
+		frontend_send_error_page(
+		    f, connection, 503, "Your account",
+		    "This node cannot reach its cluster. Try again in a moment.");
 	else if (session == NULL)
-		account_send_error(f, connection, 403, "Your session has ended. Sign in again.");
+		send_without_session(f, connection, &load->result);
 	else
 		send_account_page(load, session, reply);
 	free_page_load(&load->client);
@@ -94,17 +116,30 @@ static void on_failures_found(struct failure_search *search)
 	frontend_read_session(load->client.frontend, &load->read, &id, MCP_KEY_LISTS, 0);
 }
 
+static void serve_without_session(struct frontend *f, uint64_t connection,
+                                  const struct http_head *head)
+{
+	struct page_result result;
+	json_auto_t *strings = result_read(head, &result);
+
+	if (strings != NULL || result_is_requested(head))
+		send_without_session(f, connection, &result);
+	else
+		sign_in_and_return(f, connection, head);
+}
+
 static void serve_account(struct frontend *f, uint64_t connection,
                           const struct http_request *request)
 {
-	const struct browser_session *session =
-	    sign_in_require(f, connection, request, account_describe_lost_action(request));
+	const struct browser_session *session = browser_session_of(f, connection);
 	struct page_load *load;
 
-	if (session == NULL)
-		return;
 	if (request->head.method == HTTP_METHOD_POST) {
-		account_run_action(f, connection, request, session);
+		account_run_action(f, connection, request);
+		return;
+	}
+	if (session == NULL) {
+		serve_without_session(f, connection, &request->head);
 		return;
 	}
 	load = xcalloc(1, sizeof *load);
@@ -112,7 +147,7 @@ static void serve_account(struct frontend *f, uint64_t connection,
 	load->failures.on_done = on_failures_found;
 	load->read.on_reply = on_overrides_read;
 	load->principal = gateway_principal_digest(gateway_of(f), session->caller.principal);
-	load->notice = account_notice_of(&request->head);
+	load->result_strings = result_read(&request->head, &load->result);
 	frontend_attach(f, &load->client, connection);
 	failure_search_start(f, &load->failures, session->caller.identity.user);
 }

@@ -242,17 +242,6 @@ static size_t sort_items(struct item_list *list, struct buf *html)
 
 /* --- Identity -------------------------------------------------------------------------------- */
 
-static void render_notice(struct buf *html, const struct account_view *view)
-{
-	const char *text = account_notice_text(view->notice);
-	const bool is_refusal = view->notice == NOTICE_NOT_OPERATOR;
-
-	if (text == NULL || (is_refusal && access_is_operator(view->gateway, view->caller)))
-		return;
-	html_printf(html, "<p class=\"%s\" role=\"status\">%s</p>\n",
-	            is_refusal ? "warning" : "notice", text);
-}
-
 static void render_identity(struct buf *html, const struct account_view *view)
 {
 	json_auto_t *groups = access_list_groups(view->gateway, &view->caller->identity);
@@ -443,14 +432,18 @@ static void render_connections(struct buf *html, const struct account_view *view
 	}
 	json_array_foreach (grants, i, grant) {
 		const char *upstream = json_opt_str(grant, "upstream");
-		const bool is_former = upstream_set_find_login(upstreams, upstream, &login) &&
-		                       is_unconnected(view, &login);
+		const bool has_server = upstream_set_find_login(upstreams, upstream, &login);
+		const bool is_former = !has_server || is_unconnected(view, &login);
 
 		add_item(list, html, account_title(view, upstream));
 		begin_account(html, view, upstream, is_former ? "muted" : "good");
-		if (is_former)
+		if (!has_server)
+			html_printf(html,
+			            "No longer used: the server was removed, or needs no login. ");
+		else if (is_former)
 			html_printf(html, "For the server's former address or permissions. ");
-		put_time(html, "Connected ", json_get_int(grant, "created_ms"));
+		put_time(html, is_former ? "Granted " : "Connected ",
+		         json_get_int(grant, "created_ms"));
 		html_printf(html, " through %s", json_opt_str(grant, "issuer"));
 		end_details(html);
 		put_removal(html, view, &disconnection, upstream, upstream);
@@ -662,13 +655,8 @@ static char *without_request_id(const char *text, const char *request_id)
 
 static bool has_saved_token(const json_t *secrets, const char *upstream)
 {
-	for (size_t i = 0; i < json_array_size(secrets); i++) {
-		const json_t *secret = json_array_get(secrets, i);
-
-		if (strcmp(json_get_str(secret, "upstream"), upstream) == 0)
-			return strcmp(json_get_str(secret, "state"), "stored") == 0;
-	}
-	return false;
+	return strcmp(json_get_str(json_find(secrets, "upstream", upstream), "state"), "stored") ==
+	       0;
 }
 
 static bool is_connected(const struct account_view *view, const char *upstream)
@@ -680,7 +668,8 @@ static bool is_connected(const struct account_view *view, const char *upstream)
 }
 
 /* Say what to do about an error of a server that the user may use. Its text is usually not
- * recorded, and many servers report an expired credential as the error of a tool. */
+ * recorded, and many servers report an expired credential as the error of a tool. Any other
+ * error of a connected account may be an outage, and says itself when to connect again. */
 static void put_next_step(struct buf *html, const struct account_view *view, const json_t *secrets,
                           const struct call_record *record)
 {
@@ -692,7 +681,7 @@ static void put_next_step(struct buf *html, const struct account_view *view, con
 		return;
 	if (has_saved_token(secrets, upstream))
 		remedy = "check that your token has not expired, and save a new one";
-	else if (is_connected(view, upstream))
+	else if (record->outcome == CALL_OUTCOME_TOOL_ERROR && is_connected(view, upstream))
 		remedy = "disconnect your account and connect it again";
 	if (remedy != NULL)
 		html_printf(
@@ -731,6 +720,9 @@ static bool render_failure(struct buf *html, const struct account_view *view, co
 	if (is_own)
 		html_printf(html, "%s%s%s", record.upstream, record.upstream != NULL ? ": " : "",
 		            record.tool);
+	else if (hidden)
+		html_printf(html, "%s",
+		            record.requested != NULL ? record.requested : "Unknown or denied name");
 	else
 		html_printf(html, "%s", record.method != NULL ? record.method : "Request");
 	html_printf(html, "</b><br>");
@@ -778,8 +770,15 @@ static void render_failures(struct buf *html, const struct account_view *view,
 	is_incomplete = warn_of_missing_failures(html, view);
 	for (size_t i = 0; i < json_array_size(records); i++)
 		shown += render_failure(html, view, secrets, json_array_get(records, i));
-	end_section(html, shown,
-	            is_incomplete ? "None are known." : "None of your recent requests failed.");
+	if (shown == 0)
+		html_printf(
+		    html, "<p class=\"muted\">%s</p>",
+		    is_incomplete
+		        ? "None are known."
+		        : "None of your recent requests failed, as far as this list can tell.");
+	html_printf(html,
+	            "<p class=\"muted\">Requests to an address that does not exist, or with a "
+	            "wrong, expired or revoked key, are not listed.</p></section>\n");
 }
 
 /* --- Clients and keys ------------------------------------------------------------------------ */
@@ -834,6 +833,13 @@ static void render_keys(struct buf *html, const struct account_view *view)
 		begin_item(html, key.key_id);
 		if (is_suspended(view->gateway, key.key_id))
 			html_printf(html, "Suspended until an operator reinstates it. ");
+		put_time(html, "Created ", json_get_int(encoded, "created_ms"));
+		if (json_get_int(encoded, "used_ms") != 0)
+			put_time(html, ". Last used within an hour of ",
+			         json_get_int(encoded, "used_ms"));
+		else
+			html_printf(html, ". No use recorded in the last 14 days");
+		html_printf(html, ".<br>");
 		if (key.expires_ms == 0)
 			html_printf(html, "Never expires");
 		else
@@ -849,14 +855,52 @@ static void render_keys(struct buf *html, const struct account_view *view)
 	            "You have none. Only an operator can create them.");
 }
 
-void account_render(struct buf *html, const struct account_view *view)
+/* --- The page -------------------------------------------------------------------------------- */
+
+static bool has_grant_since(const struct account_view *view, const char *upstream, int64_t since_ms)
+{
+	json_auto_t *grants = grants_list(view->caller->identity.user);
+	const json_t *grant = json_find(grants, "upstream", upstream);
+
+	return grant != NULL && json_get_int(grant, "created_ms") >= since_ms;
+}
+
+/* Return whether the current state bears out what the result says. */
+static bool is_result_true(const struct account_view *view, const json_t *secrets)
+{
+	const struct page_result *result = view->result;
+
+	switch (result->claim) {
+	case CLAIM_NOTHING:
+		return true;
+	case CLAIM_SIGNED_OUT:
+		return false;
+	case CLAIM_NOT_OPERATOR:
+		return !access_is_operator(view->gateway, view->caller);
+	case CLAIM_TOKEN_SAVED:
+		return json_object_get(json_find(secrets, "upstream", result->upstream),
+		                       "updated_ms") != NULL;
+	case CLAIM_NO_TOKEN:
+		return json_object_get(json_find(secrets, "upstream", result->upstream),
+		                       "updated_ms") == NULL;
+	case CLAIM_CONNECTED:
+		return is_connected(view, result->upstream);
+	case CLAIM_NOT_CONNECTED:
+		return !has_grant_since(view, result->upstream, result->since_ms);
+	}
+	return false;
+}
+
+unsigned account_render(struct buf *html, const struct account_view *view)
 {
 	json_auto_t *secrets =
 	    personal_secrets_list(view->gateway->frontend, view->caller->identity.user);
+	const bool shows_result = view->result != NULL && is_result_true(view, secrets);
 
 	page_begin(html, "Your account");
 	render_identity(html, view);
-	render_notice(html, view);
+	if (shows_result)
+		result_render(html, view->result);
 	begin_section(html, "setup", "Connect a client");
 	account_render_setup(html, sign_in_base_url());
 	html_printf(html, "</section>\n");
@@ -865,4 +909,5 @@ void account_render(struct buf *html, const struct account_view *view)
 	render_failures(html, view, secrets);
 	render_clients(html, view);
 	render_keys(html, view);
+	return shows_result ? view->result->status : 200;
 }

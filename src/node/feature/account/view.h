@@ -3,7 +3,7 @@
 #define NODE_FEATURE_ACCOUNT_VIEW_H
 
 #include "lib/base/buf.h"
-#include "node/feature/account/notice.h"
+#include "node/feature/sign_in/result.h"
 
 struct caller;
 struct failure_search;
@@ -17,10 +17,11 @@ struct account_view {
 	const struct ipc_session *overrides; /* the user's own lists of tools, or NULL */
 	const struct failure_search *failures;
 	const char *csrf_token;
-	enum account_notice notice;
+	const struct page_result *result; /* of the latest action, or NULL */
 };
 
-/* Start a page in html, as page_begin() does, and append all sections. */
-void account_render(struct buf *html, const struct account_view *view);
+/* Start a page in html, as page_begin() does, and append all sections. Returns the HTTP status,
+ * which is that of the result if the page shows it. */
+unsigned account_render(struct buf *html, const struct account_view *view);
 
 #endif

@@ -16,6 +16,7 @@
 #include "mcp/server_url.h"
 #include "node/feature/authorization_server/logins.h"
 #include "node/feature/secrets/key_file.h"
+#include "node/feature/sign_in/result.h"
 
 enum {
 	CONSENT_LIFETIME_S = 1800,
@@ -25,7 +26,8 @@ enum {
 };
 
 static const char cookie_name[] = "erlmcp-consent";
-static const char no_key[] = "this server's secrets_key_file is missing or wrong; ask its operator";
+static const char no_key[] = "this server's secrets_key_file is missing or wrong";
+static const char title[] = "Cannot connect the client";
 
 static void audit_rejection(struct frontend *f, uint64_t connection, enum call_outcome outcome,
                             const char *cause)
@@ -35,15 +37,42 @@ static void audit_rejection(struct frontend *f, uint64_t connection, enum call_o
 	    &(struct browser_event){.action = "authorize", .outcome = outcome, .reason = cause});
 }
 
+static enum call_outcome outcome_of(unsigned http_status)
+{
+	return http_status >= 500 ? CALL_OUTCOME_UNAVAILABLE : CALL_OUTCOME_UNAUTHENTICATED;
+}
+
+/* Reject a request that has done nothing, for a cause that is meant for operators or for the
+ * client's authors. */
+static void reject_request(struct frontend *f, uint64_t connection, unsigned http_status,
+                           const char *cause)
+{
+	const bool is_temporary = http_status == 429 || http_status == 503;
+
+	audit_rejection(f, connection, outcome_of(http_status), cause);
+	result_send_page(
+	    f, connection,
+	    &(struct page_result){
+	        .status = http_status,
+	        .title = title,
+	        .message = is_temporary
+	                       ? "The gateway cannot check this client now. Try again shortly."
+	                       : "The gateway does not accept this client's request. Start again "
+	                         "from the client, and ask an operator if that does not help.",
+	        .detail = cause},
+	    NULL);
+}
+
+/* Report that the user's decision cannot be carried out. */
 static void reject(struct frontend *f, uint64_t connection, unsigned http_status, const char *cause)
 {
 	char message[512];
 
-	audit_rejection(
+	audit_rejection(f, connection, outcome_of(http_status), cause);
+	(void)snprintf(message, sizeof message, "The client was not signed in: %s.", cause);
+	result_send(
 	    f, connection,
-	    http_status == 503 ? CALL_OUTCOME_UNAVAILABLE : CALL_OUTCOME_UNAUTHENTICATED, cause);
-	(void)snprintf(message, sizeof message, "The request was rejected: %s.", cause);
-	frontend_send_error_page(f, connection, http_status, "Cannot connect the client", message);
+	    &(struct page_result){.status = http_status, .title = title, .message = message}, NULL);
 }
 
 static void return_to_client(struct frontend *f, uint64_t connection,
@@ -123,10 +152,11 @@ static void send_consent_page(struct frontend *f, uint64_t connection, const str
 		            "</button></form></section>");
 		frontend_send_page(f, connection, 200, &html, cookies);
 	} else if (st == ST_LIMIT) {
-		reject(f, connection, 400,
-		       "client_id, redirect_uri and state together exceed about 2500 bytes");
+		reject_request(
+		    f, connection, 400,
+		    "client_id, redirect_uri and state together exceed about 2500 bytes");
 	} else {
-		reject(f, connection, 503, st == ST_UNSUPPORTED ? no_key : status_text(st));
+		reject_request(f, connection, 503, st == ST_UNSUPPORTED ? no_key : status_text(st));
 	}
 }
 
@@ -138,7 +168,7 @@ void consent_show(struct frontend *f, uint64_t connection, const struct http_req
 	struct authorization_error error;
 
 	if (result->client == NULL) {
-		reject(f, connection, result->http_status, result->cause);
+		reject_request(f, connection, result->http_status, result->cause);
 		return;
 	}
 	error =
@@ -150,7 +180,7 @@ void consent_show(struct frontend *f, uint64_t connection, const struct http_req
 		return_to_client(f, connection, &authorization, NULL, error, NULL);
 	} else {
 		/* Anyone can register, so this would be an open redirector (RFC 9700, 4.11.2). */
-		reject(f, connection, 400, error.description);
+		reject_request(f, connection, 400, error.description);
 	}
 }
 
@@ -189,7 +219,7 @@ void consent_submit(struct frontend *f, uint64_t connection, const struct http_r
 		                              plain.len - sizeof expires_ms};
 	}
 	if (st == ST_UNSUPPORTED && secrets_keyring() == NULL) {
-		reject(f, connection, 503, no_key);
+		reject_request(f, connection, 503, no_key);
 	} else if ((int64_t)be64toh(expires_ms) < frontend_agreed_wall_ms(f) ||
 	           !authorization_decode(encoded, &authorization)) {
 		reject(f, connection, 403,
@@ -225,14 +255,14 @@ static void on_code(void *arg, enum status st, const char *code)
 		return_to_client(pending->frontend, pending->connection, &pending->authorization,
 		                 code, (struct authorization_error){0}, pending->cookies);
 	else if (st == ST_LIMIT)
-		reject(pending->frontend, pending->connection, 503,
+		reject(pending->frontend, pending->connection, 500,
 		       table_describe_full(&logins_table, frontend_state_version(pending->frontend),
 		                           limit));
 	else if (st == ST_MALFORMED)
-		reject(pending->frontend, pending->connection, 502,
+		reject(pending->frontend, pending->connection, 500,
 		       "your groups and the identity provider's token together exceed 48 KiB");
 	else if (st != ST_CLOSED)
-		reject(pending->frontend, pending->connection, 503,
+		reject(pending->frontend, pending->connection, 500,
 		       "the cluster cannot store the login now; start again from the client");
 	OPENSSL_clear_free(pending, sizeof *pending);
 }
@@ -271,7 +301,7 @@ void consent_finish(struct frontend *f, uint64_t connection, const struct sign_i
 	struct pending_code *pending = OPENSSL_zalloc(sizeof *pending);
 
 	if (pending == NULL || !authorization_decode(result->data, &pending->authorization)) {
-		reject(f, connection, 503, "cannot resume the login; start again from the client");
+		reject(f, connection, 500, "cannot resume the login; start again from the client");
 	} else if (result->caller == NULL) {
 		audit_rejection(f, connection, CALL_OUTCOME_UNAUTHENTICATED, canceled.description);
 		return_to_client(f, connection, &pending->authorization, NULL, canceled,

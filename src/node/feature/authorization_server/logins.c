@@ -112,6 +112,19 @@ void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logi
 		done(arg, st == ST_LIMIT ? ST_MALFORMED : st, NULL);
 }
 
+static bool has_revoked_key(struct gateway *gw, const struct table_row *row)
+{
+	const struct known_key *key = NULL;
+	json_auto_t *identity = NULL;
+	struct login login;
+	const char *key_id;
+
+	if (login_decode(row->value, &login))
+		identity = json_loads(login.identity, 0, NULL);
+	key_id = user_identity_decode(identity).key_id;
+	return key_id != NULL && auth_find_key(gw, key_id, &key) == ST_OK && key == NULL;
+}
+
 json_t *logins_list(struct gateway *gw, const char *user)
 {
 	const struct table_row *rows[USER_ROWS_MAX];
@@ -124,7 +137,7 @@ json_t *logins_list(struct gateway *gw, const char *user)
 		json_auto_t *login =
 		    table_row_is_live(row, now_ms) ? login_describe(row, user) : NULL;
 
-		if (json_is_false(json_object_get(login, "pending")))
+		if (json_is_false(json_object_get(login, "pending")) && !has_revoked_key(gw, row))
 			(void)json_array_append(list, login);
 	}
 	return list;
@@ -166,6 +179,8 @@ void logins_revoke(struct gateway *gw, const char *user, const char *id, logins_
 
 	if (row != NULL && login_decode(row->value, &login) && strcmp(login.user, user) == 0)
 		submit_change(gw, &request, NULL, done, arg);
+	else if (row != NULL)
+		done(arg, ST_EXISTS, NULL);
 	else
 		done(arg, mirror->lost ? ST_NOMEM : ST_NOT_FOUND, NULL);
 }

@@ -27,8 +27,9 @@ typedef void (*logins_done_cb)(void *arg, enum status st, const char *code);
 void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logins_done_cb done,
                        void *arg);
 
-/* Return a new array with the login_describe() of each redeemed login of user, or NULL if the
- * mirror of the logins is lost. It is as recent as the request's confirmed read. */
+/* Return a new array with the login_describe() of each redeemed login of user whose API key, if
+ * any, still exists. Returns NULL if the mirror of the logins is lost. The array is as recent as
+ * the request's confirmed read. */
 json_t *logins_list(struct gateway *gw, const char *user);
 
 /* Store the ID of the newest redeemed login that has a provider token and belongs to the same
@@ -37,7 +38,8 @@ bool logins_find_newer(struct gateway *gw, const char *id, char ret[LOGIN_ID_SIZ
 
 /* Revoke the login with this ID, which may be any text, if it belongs to user. The request must
  * have made a confirmed read. After ST_OK, no node serves a request with its tokens. Fails with
- * ST_NOT_FOUND, or with an error after which the login may still exist. The caller audits it. */
+ * ST_NOT_FOUND, with ST_EXISTS if it is another user's, or with an error after which the login may
+ * still exist. The caller audits it. */
 void logins_revoke(struct gateway *gw, const char *user, const char *id, logins_done_cb done,
                    void *arg);
 

@@ -10,6 +10,7 @@
 #include "gateway/audit/client.h"
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/alloc.h"
 #include "lib/web/form.h"
@@ -325,6 +326,7 @@ static void start_call(struct token_call *call, const struct http_request *reque
 	const struct token_error error = token_form_parse(
 	    form_of_body(request), revoke, call->gateway->config.account_url, &call->form);
 
+	call->form.request.is_resend = frontend_is_resend(&request->head);
 	if (error.code != NULL) {
 		report_outcome(call, error);
 		free_call(call);
@@ -341,6 +343,7 @@ static void serve_endpoint(struct frontend *f, uint64_t connection,
 	    TOKEN_UNAVAILABLE, "this node is starting, busy or unsure of the time"};
 	static const struct token_error off = {"invalid_request",
 	                                       "sign-in is off, because account_url is not set"};
+	static const struct token_error closed = {TOKEN_UNAVAILABLE, AUTH_CLOSED};
 	struct logins *logins = logins_state();
 	struct token_call *call = NULL;
 
@@ -350,6 +353,11 @@ static void serve_endpoint(struct frontend *f, uint64_t connection,
 	}
 	if (request->head.method == HTTP_METHOD_OPTIONS) {
 		send_json(f, connection, 200, json_object(), 0);
+		return;
+	}
+	/* invalid_grant would make the client start a sign-in, which cannot succeed yet. */
+	if (!revoke && auth_is_closed(gateway_of(f))) {
+		send_json(f, connection, 503, token_response_body(closed, false, NULL, 0), 0);
 		return;
 	}
 	if (!frontend_is_loading(f) && frontend_clocks_agree(f))

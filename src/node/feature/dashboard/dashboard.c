@@ -22,9 +22,9 @@
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
 #include "lib/web/page.h"
-#include "node/feature/account/notice.h"
 #include "node/feature/dashboard/web.h"
 #include "node/feature/list.h"
+#include "node/feature/sign_in/result.h"
 #include "node/feature/sign_in/sign_in.h"
 
 #define DASHBOARD_PREFIX "/page/"
@@ -245,6 +245,14 @@ static void serve_unverified(struct page_request *p, struct frontend *f,
 	send_buffer(f, p->auth.connection, file->content_type, &text);
 }
 
+/* Colleagues of a gateway with a provider have no password, so a prompt would only confuse them. */
+static bool is_misdirected(const struct page_request *p, const struct http_head *head)
+{
+	return sign_in_has_provider() && p->wants_page && !is_at_account_url(head) &&
+	       http_text_equals(&head->path, "/") &&
+	       !http_text_equals(&head->query, SIGN_IN_KEY_QUERY);
+}
+
 /* Admit a request without credentials by its browser session, or respond. */
 static bool admit_browser(struct page_request *p, struct frontend *f, const struct http_head *head)
 {
@@ -256,6 +264,8 @@ static bool admit_browser(struct page_request *p, struct frontend *f, const stru
 		return result != AUTH_PENDING;
 	if (is_unverifiable(p, head, result))
 		serve_unverified(p, f, head);
+	else if (result == AUTH_BAD_TOKEN && is_misdirected(p, head))
+		sign_in_elsewhere(f, p->auth.connection);
 	else if (result != AUTH_BAD_TOKEN || !is_at_account_url(head))
 		send_denial(p, f, result);
 	else if (http_text_equals(&head->path, "/"))
@@ -362,13 +372,20 @@ static void send_file(struct frontend *f, uint64_t connection, const struct web_
 static void dashboard_serve_file(struct frontend *f, uint64_t connection,
                                  const struct http_request *request)
 {
+	static const struct page_result not_operator = {
+	    .status = 200,
+	    .claim = CLAIM_NOT_OPERATOR,
+	    .message =
+	        "The status page is only for operators, so this is your account page. Ask an "
+	        "operator if you need access.",
+	    .is_warning = true};
 	const struct http_text *path = &request->head.path;
 	const struct web_file *file = find_file(path);
 	struct page_request *p = find_page_request(f, connection);
 
 	if (http_text_equals(path, "/") && p->session_id[0] != '\0' &&
 	    (p->lapsed || !is_operator(p))) {
-		account_redirect(f, connection, p->lapsed ? NOTICE_NONE : NOTICE_NOT_OPERATOR);
+		result_send(f, connection, &not_operator, NULL);
 		return;
 	}
 	if (!check_access(f, connection))

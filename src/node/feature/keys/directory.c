@@ -645,7 +645,8 @@ static void classify_key(void *arg, const struct table_row *row)
 		if (created_ms > json_get_int(scan->newest, name))
 			(void)json_object_set_new(scan->newest, name, json_integer(created_ms));
 	} else if (expires_ms > scan->now_ms &&
-	           json_object_getn(scan->uses, id, row->key.len) != NULL) {
+	           json_integer_value(json_object_getn(scan->uses, id, row->key.len)) >=
+	               api_key_warning_ms((struct validity){created_ms, expires_ms})) {
 		(void)json_object_setn_new(
 		    scan->candidates, id, row->key.len,
 		    json_pack("{s:s, s:I}", "user", name, "created_ms", created_ms));

@@ -13,24 +13,24 @@
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
-#include "lib/web/html.h"
-#include "lib/web/page.h"
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/sign_in/code_limit.h"
 #include "node/feature/sign_in/config.h"
 #include "node/feature/sign_in/monitor.h"
 #include "node/feature/sign_in/provider.h"
+#include "node/feature/sign_in/result.h"
 
 enum {
-	EXCHANGE_TIMEOUT_MS = 20000,
-	WRITE_ATTEMPTS_MAX = 16, /* of one row, which the user's other browsers write too */
-	RECORD_MAX = 32 << 10,   /* bytes; has room for 256 groups */
+	EXCHANGE_TIMEOUT_MS = 15000, /* nginx gives up on a node after 20 seconds */
+	WRITE_ATTEMPTS_MAX = 16,     /* of one row, which the user's other browsers write too */
+	RECORD_MAX = 32 << 10,       /* bytes; has room for 256 groups */
 	KNOWN_COOKIE_S = 365 * 86400,
 };
 
 /* Holds the sealed name of the browser's last user, for code_limit_charge(). It grants no access.
  */
 #define KNOWN_COOKIE "erlmcp-known"
+#define NAME_IN_USE  "your name is already in use at this gateway"
 #define UNCONFIRMED  "the cluster has no quorum or is overloaded"
 
 struct completion;
@@ -55,6 +55,7 @@ struct completion {
 	char key_id[API_KEY_ID_SIZE];
 	struct authentication auth; /* of the user who signs in or out */
 	bool signing_out;
+	bool has_sent_code; /* to the provider, so the request must not be resent */
 	char session_id[BROWSER_SESSION_ID_SIZE];
 	struct buf cookie;
 
@@ -75,34 +76,58 @@ void sign_in_set_client_callback(sign_in_client_cb on_result)
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
-void sign_in_reject(struct frontend *f, uint64_t connection, unsigned code,
-                    const struct user_identity *identity, const char *reason)
+void sign_in_reject(struct frontend *f, uint64_t connection, const struct user_identity *identity,
+                    struct sign_in_failure failure)
 {
-	struct browser_event event = {.action = "sign-in", .reason = reason};
-	struct buf html;
+	const bool is_outage = failure.status == 429 || failure.status >= 500;
+	struct browser_event event = {.action = "sign-in", .reason = failure.reason};
+	struct page_result result = {.status = failure.status,
+	                             .title = "Signing in failed",
+	                             .detail = failure.summary != NULL ? failure.reason : NULL,
+	                             .sign_in = "Try again"};
+	AUTO_BUF message = buf_with_limit(SIZE_MAX);
 
 	if (identity != NULL)
 		event.identity = *identity;
-	if (code == 503)
+	if (is_outage)
 		event.outcome = CALL_OUTCOME_UNAVAILABLE;
 	else if (event.identity.user != NULL)
 		event.outcome = CALL_OUTCOME_FORBIDDEN;
 	else
 		event.outcome = CALL_OUTCOME_UNAUTHENTICATED;
 	browser_record(f, connection, &event);
-	idp_monitor_count_sign_in(code);
-	page_begin(&html, "You are not signed in");
-	html_printf(&html, "<p class=\"error\" role=\"alert\">Signing in failed: %s.</p>", reason);
+	idp_monitor_count_sign_in(is_outage ? 503 : failure.status);
+	buf_printf(&message, "Signing in failed: %s.",
+	           failure.summary != NULL ? failure.summary : failure.reason);
 	if (event.identity.user != NULL)
-		html_printf(&html,
-		            "<p>Your account is %s. An operator of this gateway can help.</p>",
-		            event.identity.user);
-	html_printf(&html,
-	            "<p><a class=\"button\" href=\"%s/sign-in\">Try again</a></p>"
-	            "<p class=\"muted\">If an MCP client sent you here, you can also start again "
-	            "there.</p>",
-	            sign_in_base_url());
-	frontend_send_page(f, connection, code, &html, NULL);
+		buf_printf(&message, "\nYour account is %s. An operator of this gateway can help.",
+		           event.identity.user);
+	buf_printf(&message, "\nIf an MCP client sent you here, you can also start again there.");
+	result.message = buf_text(&message);
+	if (browser_session_of(f, connection) == NULL) { /* a client signs in despite a session */
+		result.claim = CLAIM_SIGNED_OUT;
+		result.title = "You are not signed in";
+	}
+	result_send(f, connection, &result, NULL);
+}
+
+/* A pending sign-in would let the Back button finish it at a provider that remembers the user. */
+static void send_signed_out(struct frontend *f, uint64_t connection)
+{
+	struct cookie cookies[3 + PENDING_SLOTS + 1] = {
+	    {SIGNED_OUT_COOKIE, "1", SIGNED_OUT_COOKIE_S},
+	    {.name = SESSION_COOKIE},
+	    {.name = KNOWN_COOKIE}};
+
+	for (unsigned slot = 0; slot < PENDING_SLOTS; slot++)
+		cookies[3 + slot].name = pending_cookies[slot];
+	result_send(f, connection,
+	            &(struct page_result){.status = 200,
+	                                  .claim = CLAIM_SIGNED_OUT,
+	                                  .title = "You are signed out",
+	                                  .message = "Your MCP clients stay connected.",
+	                                  .sign_in = "Sign in again"},
+	            cookies);
 }
 
 /* Hand the result to the authorization server, or return to the page that needed a session. */
@@ -127,8 +152,10 @@ void sign_in_conclude(struct frontend *f, uint64_t connection,
 	const struct cookie cookies[] = {{.name = pending_cookies[pending->slot]}, {0}};
 
 	if (caller == NULL && !pending->for_client)
-		sign_in_reject(f, connection, 403, NULL,
-		               "it was canceled or denied at the identity provider");
+		sign_in_reject(f, connection, NULL,
+		               (struct sign_in_failure){
+		                   .status = 403,
+		                   .reason = "it was canceled or denied at the identity provider"});
 	else
 		deliver(f, connection, pending,
 		        (struct sign_in_result){.caller = caller, .cookies = cookies});
@@ -166,7 +193,7 @@ static struct completion *new_completion(struct frontend *f, uint64_t connection
 }
 
 /* Respond with an error and free the completion. Returns NULL. */
-static json_t *fail(struct completion *completion, unsigned code, const char *reason)
+static json_t *fail_with(struct completion *completion, struct sign_in_failure failure)
 {
 	struct frontend *f = completion->client.frontend;
 	const uint64_t connection = completion->auth.connection;
@@ -174,14 +201,23 @@ static json_t *fail(struct completion *completion, unsigned code, const char *re
 
 	if (completion->auth.rejected_key_id[0] != '\0')
 		identity.key_id = completion->auth.rejected_key_id;
+	if (failure.status == 503 && completion->has_sent_code)
+		failure.status = 500;
 	frontend_detach(&completion->client);
 	if (completion->signing_out)
-		frontend_send_error_page(f, connection, code, "You may still be signed in",
+		frontend_send_error_page(f, connection, failure.status,
+		                         "You may still be signed in",
 		                         "Signing out failed: " UNCONFIRMED ". Try again shortly.");
 	else
-		sign_in_reject(f, connection, code, &identity, reason);
+		sign_in_reject(f, connection, &identity, failure);
 	free_completion(&completion->client);
 	return NULL;
+}
+
+/* Like fail_with(), for a reason that users understand. */
+static json_t *fail(struct completion *completion, unsigned status, const char *reason)
+{
+	return fail_with(completion, (struct sign_in_failure){.status = status, .reason = reason});
 }
 
 /* --- Writing rows ---------------------------------------------------------------------------- */
@@ -283,14 +319,12 @@ static void on_sessions_written(struct completion *completion)
 	struct frontend *f = completion->client.frontend;
 	const uint64_t connection = completion->auth.connection;
 	const struct cookie cookies[] = {
-	    {SESSION_COOKIE, completion->signing_out ? NULL : buf_text(&completion->cookie),
-	     BROWSER_SESSION_MS / 1000},
+	    {SESSION_COOKIE, buf_text(&completion->cookie), BROWSER_SESSION_MS / 1000},
 	    {.name = pending_cookies[completion->pending.slot]},
 	    {KNOWN_COOKIE,
 	     completion->known_cookie.len == 0 ? NULL : buf_text(&completion->known_cookie),
 	     KNOWN_COOKIE_S},
 	    {0}};
-	struct buf html;
 
 	frontend_detach(&completion->client);
 	browser_record(
@@ -298,12 +332,7 @@ static void on_sessions_written(struct completion *completion)
 	    &(struct browser_event){.action = completion->signing_out ? "sign-out" : "sign-in",
 	                            .identity = completion->auth.caller.identity});
 	if (completion->signing_out) {
-		page_begin(&html, "You are signed out");
-		html_printf(&html,
-		            "<p>Your MCP clients stay connected.</p>"
-		            "<p><a class=\"button\" href=\"%s/sign-in\">Sign in again</a></p>",
-		            sign_in_base_url());
-		frontend_send_page(f, connection, 200, &html, cookies);
+		send_signed_out(f, connection);
 	} else {
 		idp_monitor_count_sign_in(200);
 		auth_note_use(&completion->auth);
@@ -336,8 +365,13 @@ static void start_session(struct completion *completion)
 
 void sign_out(struct frontend *f, uint64_t connection, const struct browser_session *session)
 {
-	struct completion *completion = new_completion(f, connection, NULL);
+	struct completion *completion;
 
+	if (session == NULL) {
+		send_signed_out(f, connection);
+		return;
+	}
+	completion = new_completion(f, connection, NULL);
 	auth_set_user(&completion->auth, session->caller.principal, session->caller.encoded);
 	memcpy(completion->session_id, session->id, sizeof session->id);
 	update_row(completion, &sessions_update);
@@ -368,8 +402,12 @@ void sign_in_with_key(struct frontend *f, uint64_t connection,
 	const char *start = key + strspn(key, " ");
 
 	if (!api_key_parse(start, strcspn(start, " "), completion->key_id)) {
+		const bool has_prefix = strncmp(start, API_KEY_PREFIX, strlen(API_KEY_PREFIX)) == 0;
+
 		(void)fail(completion, 403,
-		           "that is not an API key, which starts with " API_KEY_PREFIX);
+		           has_prefix
+		               ? "that API key is incomplete or damaged: copy all of it again"
+		               : "that is not an API key, which starts with " API_KEY_PREFIX);
 		return;
 	}
 	memcpy(completion->key, start, sizeof completion->key - 1);
@@ -439,14 +477,17 @@ static json_t *claim_name(struct completion *completion, const json_t *stored)
 	json_t *account;
 
 	if (principal == NULL)
-		return fail(completion, 403,
-		            AUTH_NAME_TAKEN
-		            " or, after a change of provider, sets oidc_previous_issuer");
+		return fail_with(completion,
+		                 (struct sign_in_failure){
+		                     403,
+		                     AUTH_NAME_TAKEN
+		                     " or, after a change of provider, sets oidc_previous_issuer",
+		                     NAME_IN_USE});
 	if (auth_is_blocked(auth->gateway, user->principal, "") ||
 	    auth_is_blocked(auth->gateway, user->alias, ""))
-		reason = AUTH_USER_BLOCKED;
+		return fail(completion, 403, AUTH_USER_BLOCKED);
 	if (reason != NULL)
-		return fail(completion, 403, reason);
+		return fail_with(completion, (struct sign_in_failure){403, reason, NAME_IN_USE});
 	/* A block of the current owner also holds for its successor. */
 	(void)snprintf(auth->principal, sizeof auth->principal, "%s", owner);
 	if (reject_lapsed(completion))
@@ -483,6 +524,16 @@ static void on_account_written(struct completion *completion)
 static const struct row_update account_update = {&provider_users_table, 0, compute_account,
                                                  on_account_written};
 
+/* The reasons about credentials and claims name settings. Returns NULL for the others. */
+static const char *summarize_exchange(const struct sign_in_exchange *exchange)
+{
+	if (exchange->response.outcome == OAUTH_BAD_CLIENT)
+		return "the identity provider does not accept this gateway";
+	if (exchange->response.outcome == OAUTH_ISSUED && exchange->response.tokens != NULL)
+		return "the gateway cannot verify your account with the identity provider";
+	return NULL;
+}
+
 static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 {
 	struct completion *completion = CONTAINER_OF(call, struct completion, call);
@@ -498,12 +549,17 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 		code_limit_refund(&completion->charge);
 	auth_set_user(&completion->auth, user->principal, identity);
 	if (outcome != OIDC_VERIFIED)
-		(void)fail(completion, outcome == OIDC_UNAVAILABLE ? 503 : 403,
-		           idp_describe(call->exchange.reason, call->exchange.error.code, reason));
+		(void)fail_with(completion, (struct sign_in_failure){
+		                                outcome == OIDC_UNAVAILABLE ? 503 : 403,
+		                                idp_describe(call->exchange.reason,
+		                                             call->exchange.error.code, reason),
+		                                summarize_exchange(&call->exchange)});
 	else if (identity == NULL)
 		(void)fail(completion, 503, status_text(ST_NOMEM));
 	else if (idp_admit(gw, &completion->auth.caller.identity, user->email, &refusal) != ST_OK)
-		(void)fail(completion, idp_allow_list(gw) == NULL ? 503 : 403, refusal);
+		(void)fail_with(completion, (struct sign_in_failure){
+		                                idp_allow_list(gw) == NULL ? 503 : 403, refusal,
+		                                "this gateway does not admit your account"});
 	else
 		update_row(completion, &account_update);
 }
@@ -532,9 +588,14 @@ void sign_in_with_code(struct frontend *f, uint64_t connection, const struct htt
 	/* Leave the code unused, so that a reload can take it to another node. */
 	if (frontend_is_loading(f) || frontend_is_rejecting(f))
 		(void)fail(completion, 503, UNCONFIRMED);
+	else if (frontend_is_resend(head))
+		(void)fail(completion, 500, CALLBACK_RESENT);
 	else if (!charge_code(completion, head) ||
 	         !idp_call_start(&completion->call, IDP_SIGN_IN, EXCHANGE_TIMEOUT_MS, on_exchanged))
-		(void)fail(completion, 503,
-		           "there are too many attempts from this address or at this node; reload "
-		           "this page in a moment");
+		(void)fail(
+		    completion, 429,
+		    "there are too many attempts from this address or at this node; try again "
+		    "in a moment");
+	else
+		completion->has_sent_code = true;
 }

@@ -43,12 +43,18 @@ void sign_in_with_key(struct frontend *f, uint64_t connection,
 void sign_in_conclude(struct frontend *f, uint64_t connection,
                       const struct pending_sign_in *pending, const struct caller *caller);
 
-/* Audit a failed sign-in and send an error page. identity may be NULL. A code of 503 is for
- * failures that say nothing about the user. */
-void sign_in_reject(struct frontend *f, uint64_t connection, unsigned code,
-                    const struct user_identity *identity, const char *reason);
+/* Why a sign-in has failed. The strings are borrowed. */
+struct sign_in_failure {
+	unsigned status;     /* see result.h; 429 and 5xx say nothing about the user */
+	const char *reason;  /* for the audit log */
+	const char *summary; /* for the user, if the reason is meant for operators; or NULL */
+};
 
-/* End a session and respond. */
+/* Audit a failed sign-in and respond. identity may be NULL. */
+void sign_in_reject(struct frontend *f, uint64_t connection, const struct user_identity *identity,
+                    struct sign_in_failure failure);
+
+/* End a session, unless it is NULL, and respond. */
 void sign_out(struct frontend *f, uint64_t connection, const struct browser_session *session);
 
 #endif

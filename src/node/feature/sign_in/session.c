@@ -14,6 +14,11 @@
 #include "lib/base/quarantine.h"
 #include "node/feature/sign_in/config.h"
 #include "node/feature/sign_in/provider.h"
+#include "node/feature/sign_in/result.h"
+
+#define UNAVAILABLE                                                                                \
+	"The gateway cannot confirm your session, because this node has no quorum, is overloaded " \
+	"or is unsure of the time. Try again shortly."
 
 /* A request for a page, from the arrival of its headers until its response is complete. */
 struct browser_request {
@@ -114,6 +119,22 @@ enum auth_result browser_session_check(struct authentication *a, const struct ht
 	return AUTH_BAD_TOKEN;
 }
 
+bool browser_session_lost_key(struct frontend *f, const struct http_head *head, const char *key_id)
+{
+	char cookie[BROWSER_SESSION_COOKIE_SIZE];
+	char id[BROWSER_SESSION_ID_SIZE];
+	char user[USER_NAME_MAX];
+	const struct known_key *key = NULL;
+	const char *own_id;
+
+	if (cookie_value(head, SESSION_COOKIE, cookie, sizeof cookie) != ST_OK ||
+	    !browser_session_parse(cookie, user, id))
+		return false;
+	own_id = json_opt_str(find_session(gateway_of(f), user, id), "key_id");
+	return own_id != NULL && strcmp(own_id, key_id) == 0 &&
+	       auth_find_key(gateway_of(f), key_id, &key) == ST_OK && key == NULL;
+}
+
 /* --- Requests -------------------------------------------------------------------------------- */
 
 static void free_request(struct frontend_client *observer)
@@ -165,6 +186,24 @@ static bool admit_unless_quarantined(struct frontend *f, uint64_t connection, co
 	return false;
 }
 
+/* The cause of a failure must reach the user even if the state cannot be read. */
+static void send_unavailable(struct frontend *f, uint64_t connection, const struct http_head *head)
+{
+	struct page_result result;
+	json_auto_t *strings = result_read(head, &result);
+
+	if (head->method == HTTP_METHOD_POST)
+		frontend_send_error_page(
+		    f, connection, 503, "Temporarily unavailable",
+		    "This request was not carried out, and what you entered was "
+		    "not saved. " UNAVAILABLE);
+	else if (strings != NULL && result.status >= 400)
+		result_send_page(f, connection, &result, NULL);
+	else
+		frontend_send_error_page(f, connection, 503, "Temporarily unavailable",
+		                         UNAVAILABLE);
+}
+
 bool browser_session_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
 	struct browser_request *request = find_request(f, connection);
@@ -173,7 +212,7 @@ bool browser_session_admit(struct frontend *f, uint64_t connection, const struct
 	if (sign_in_base_url() == NULL || gateway_of(f) == NULL) {
 		frontend_send_error_page(
 		    f, connection, 404, "Sign-in is off",
-		    "An operator can turn it on with the setting account_url.");
+		    "This gateway has no account page. An operator can turn it on.");
 		return false;
 	}
 	if (request == NULL)
@@ -186,10 +225,7 @@ bool browser_session_admit(struct frontend *f, uint64_t connection, const struct
 	}
 	result = browser_session_check(&request->auth, head, request->session.id);
 	if (result == AUTH_UNAVAILABLE)
-		frontend_send_error_page(
-		    f, connection, 503, "Temporarily unavailable",
-		    "The gateway cannot confirm your session, because this node "
-		    "has no quorum, is overloaded or is unsure of the time. Try again shortly.");
+		send_unavailable(f, connection, head);
 	if (result == AUTH_VALID_USER)
 		return admit_unless_quarantined(f, connection, request->auth.caller.identity.user);
 	return result != AUTH_UNAVAILABLE && result != AUTH_PENDING;

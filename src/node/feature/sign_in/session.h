@@ -14,6 +14,10 @@
 #include "telemetry/audit/call_record.h"
 
 #define SESSION_COOKIE "erlmcp-session"
+/* Set from signing out until the user chooses to sign in, so that no page goes to the provider by
+ * itself. */
+#define SIGNED_OUT_COOKIE "erlmcp-signed-out"
+enum { SIGNED_OUT_COOKIE_S = 365 * 86400 };
 
 /* The session of a request. */
 struct browser_session {
@@ -41,6 +45,10 @@ enum auth_result browser_session_check(struct authentication *a, const struct ht
 
 /* Return whether a session that browser_session_check() has accepted still exists. */
 bool browser_session_is_live(struct authentication *a, const char *id);
+
+/* Return whether the session of an admitted request has ended because the API key with this ID,
+ * which may be any text, was revoked. */
+bool browser_session_lost_key(struct frontend *f, const struct http_head *head, const char *key_id);
 
 /* Something that a browser has done, or was denied. Strings are borrowed. */
 struct browser_event {

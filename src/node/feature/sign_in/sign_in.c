@@ -13,15 +13,39 @@
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/sign_in/monitor.h"
 #include "node/feature/sign_in/provider.h"
+#include "node/feature/sign_in/result.h"
 
 #define SIGN_IN_PATH "/sign-in"
-#define LANDING_PATH "/account"
-#define NO_KEY       "this node cannot use secrets_key_file, which an operator must restore"
 
 enum {
 	FORM_MAX = 1024,            /* bytes */
 	EARLIER_COOKIE_SIZE = 1400, /* all cookies must fit in the 8 KiB that proxies allow */
 };
+
+/* Why a sign-in begins. */
+enum occasion {
+	NEEDS_SESSION, /* the browser has asked for a page */
+	AT_SIGN_IN,    /* the user has opened SIGN_IN_PATH */
+	FOR_CLIENT,    /* the user has consented */
+};
+
+static const struct sign_in_failure no_key = {
+    503, "this node cannot use secrets_key_file, which an operator must restore",
+    "this node lacks its encryption key"};
+
+static void reject(struct frontend *f, uint64_t connection, unsigned status, const char *reason)
+{
+	sign_in_reject(f, connection, NULL,
+	               (struct sign_in_failure){.status = status, .reason = reason});
+}
+
+static bool is_from_other_site(const struct http_head *head)
+{
+	const struct http_text *site = http_header(head, "Sec-Fetch-Site");
+
+	return site != NULL && !http_text_equals(site, "same-origin") &&
+	       !http_text_equals(site, "none");
+}
 
 /* --- Starting -------------------------------------------------------------------------------- */
 
@@ -58,37 +82,59 @@ static struct cookie keep_earlier(const struct http_head *head, char value[EARLI
 	return (struct cookie){pending_cookies[slot], value, PENDING_LIFETIME_MS / 1000};
 }
 
+static bool has_signed_out(const struct http_head *head)
+{
+	char value[2];
+
+	return cookie_value(head, SIGNED_OUT_COOKIE, value, sizeof value) == ST_OK;
+}
+
+/* A provider that remembers the user asks nothing, so going there unasked would undo a sign-out. */
+static bool is_users_choice(const struct http_head *head, enum occasion occasion)
+{
+	return occasion == FOR_CLIENT || (occasion == AT_SIGN_IN && !is_from_other_site(head));
+}
+
 /* Set the cookie, and send the browser to the provider or the form. If the request is for the form
  * already, a redirect would loop in a browser that rejects cookies. */
 static void begin(struct frontend *f, uint64_t connection, const struct http_head *head,
-                  struct pending_sign_in *pending, bool at_form)
+                  struct pending_sign_in *pending, enum occasion occasion)
 {
 	char earlier[EARLIER_COOKIE_SIZE];
 	struct cookie cookies[] = {{pending_cookies[0], NULL, PENDING_LIFETIME_MS / 1000},
 	                           keep_earlier(head, earlier),
+	                           {0},
 	                           {0}};
 	AUTO_BUF sealed = buf_with_limit(COOKIE_VALUE_MAX);
 	AUTO_BUF url = buf_with_limit(4 * (size_t)SERVER_URL_MAX);
 
+	if (has_signed_out(head) && is_users_choice(head, occasion))
+		cookies[cookies[1].name != NULL ? 2 : 1].name = SIGNED_OUT_COOKIE;
 	if (pending_sign_in_seal(pending, secrets_keyring(), frontend_agreed_wall_ms(f), &sealed) ==
 	    ST_OK)
 		cookies[0].value = buf_text(&sealed);
 	if (cookies[0].value == NULL) {
-		sign_in_reject(f, connection, 503, NULL, NO_KEY);
-	} else if (!sign_in_has_provider() && at_form) {
+		sign_in_reject(f, connection, NULL, no_key);
+	} else if (!sign_in_has_provider() && occasion == AT_SIGN_IN) {
 		send_key_form(f, connection, pending, cookies);
 	} else if (!sign_in_has_provider()) {
 		buf_printf(&url, "%s" SIGN_IN_PATH, sign_in_base_url());
 		frontend_redirect(f, connection, buf_text(&url), cookies);
+	} else if (has_signed_out(head) && !is_users_choice(head, occasion)) {
+		result_send_page(f, connection,
+		                 &(struct page_result){.status = 200,
+		                                       .title = "You are signed out",
+		                                       .message = "Sign in to open this page.",
+		                                       .sign_in = "Sign in again"},
+		                 cookies);
 	} else if (oidc_append_authorization_url(&url, idp_provider(), &pending->secrets,
 	                                         pending->for_client)) {
 		frontend_redirect(f, connection, buf_text(&url), cookies);
 	} else {
 		key_refresh_demand(&idp_provider()->discovery);
-		sign_in_reject(
-		    f, connection, 503, NULL,
-		    "the identity provider's metadata is unavailable or unusable, as the "
-		    "node's log explains");
+		reject(f, connection, 503,
+		       "the identity provider's metadata is unavailable or unusable, as the "
+		       "node's log explains");
 	}
 }
 
@@ -105,29 +151,45 @@ void sign_in_and_return(struct frontend *f, uint64_t connection, const struct ht
 	struct pending_sign_in pending = {.len = 0};
 
 	if (head->path.len + 1 + head->query.len > sizeof pending.data) {
-		sign_in_reject(f, connection, 414, NULL, "the link is too long");
+		reject(f, connection, 414, "the link is too long");
 		return;
 	}
 	append_data(&pending, head->path.at, head->path.len);
 	append_data(&pending, "?", head->query.len > 0);
 	append_data(&pending, head->query.at, head->query.len);
-	begin(f, connection, head, &pending, false);
+	begin(f, connection, head, &pending, NEEDS_SESSION);
+}
+
+void sign_in_elsewhere(struct frontend *f, uint64_t connection)
+{
+	struct buf html;
+
+	page_begin(&html, "Sign in at the gateway's address");
+	html_printf(&html,
+	            "<p>This is the address of a single node, where you cannot sign in.</p>"
+	            "<p><a class=\"button primary\" href=\"%s/\">Go to the gateway</a></p>"
+	            "<p class=\"muted\">Operators can also <a href=\"?" SIGN_IN_KEY_QUERY
+	            "\">use an API key or the shared token</a> here.</p>",
+	            sign_in_base_url());
+	frontend_send_page(f, connection, 403, &html, NULL);
 }
 
 static void reject_ended_session(struct frontend *f, uint64_t connection, const char *consequence)
 {
-	struct buf html;
+	AUTO_BUF message = buf_with_limit(SIZE_MAX);
 
 	browser_record(f, connection,
 	               &(struct browser_event){.action = "sign-in",
 	                                       .outcome = CALL_OUTCOME_UNAUTHENTICATED,
 	                                       .reason = "your session has ended"});
-	page_begin(&html, "You are not signed in");
-	html_printf(&html,
-	            "<p class=\"error\" role=\"alert\">Your session has ended. %s</p>"
-	            "<p><a class=\"button\" href=\"%s" SIGN_IN_PATH "\">Sign in again</a></p>",
-	            consequence, sign_in_base_url());
-	frontend_send_page(f, connection, 403, &html, NULL);
+	buf_printf(&message, "Your session has ended. %s", consequence);
+	result_send(f, connection,
+	            &(struct page_result){.status = 403,
+	                                  .claim = CLAIM_SIGNED_OUT,
+	                                  .title = "You are not signed in",
+	                                  .message = buf_text(&message),
+	                                  .sign_in = "Sign in again"},
+	            NULL);
 }
 
 const struct browser_session *sign_in_require(struct frontend *f, uint64_t connection,
@@ -149,11 +211,11 @@ void sign_in_for_client(struct frontend *f, uint64_t connection, const struct ht
 	struct pending_sign_in pending = {.for_client = true};
 
 	if (data.len > sizeof pending.data) {
-		sign_in_reject(f, connection, 400, NULL, "the client's request is too long");
+		reject(f, connection, 400, "the client's request is too long");
 		return;
 	}
 	append_data(&pending, data.at, data.len);
-	begin(f, connection, head, &pending, false);
+	begin(f, connection, head, &pending, FOR_CLIENT);
 }
 
 /* --- Routes ---------------------------------------------------------------------------------- */
@@ -170,15 +232,24 @@ static enum status find_pending(struct frontend *f, const struct http_head *head
 	                                          frontend_agreed_wall_ms(f), ret);
 }
 
-static void reject_foreign(struct frontend *f, uint64_t connection)
+/* Respond to a form or callback that belongs to no pending sign-in. Its key or code is ignored. A
+ * browser with a session may have finished it earlier, and sees on the account page who it is. */
+static void serve_stale(struct frontend *f, uint64_t connection)
 {
+	static const struct page_result signed_in = {
+	    .status = 200,
+	    .message =
+	        "You are already signed in. If an MCP client is still waiting for you, start "
+	        "again there."};
+
 	if (secrets_keyring() == NULL)
-		sign_in_reject(f, connection, 503, NULL, NO_KEY);
+		sign_in_reject(f, connection, NULL, no_key);
+	else if (browser_session_of(f, connection) != NULL)
+		result_send(f, connection, &signed_in, NULL);
 	else
-		sign_in_reject(
-		    f, connection, 403, NULL,
-		    "it was not started in this browser, or took more than ten minutes, or "
-		    "a later one has replaced it");
+		reject(f, connection, 403,
+		       "it was not started in this browser, or took more than ten minutes, or "
+		       "a later one has replaced it");
 }
 
 /* Find the sign-in to which a form with an API key belongs. Each tab may have begun its own. */
@@ -197,30 +268,15 @@ static bool find_by_form(struct frontend *f, const struct http_request *request,
 	return false;
 }
 
-/* The form's key is ignored. A browser with a session may have finished this sign-in in another
- * tab, and sees on the account page who it is. */
-static void serve_stale_form(struct frontend *f, uint64_t connection)
-{
-	AUTO_BUF url = buf_with_limit(HTTP_TARGET_MAX);
-
-	if (browser_session_of(f, connection) == NULL) {
-		reject_foreign(f, connection);
-		return;
-	}
-	buf_printf(&url, "%s" LANDING_PATH, sign_in_base_url());
-	frontend_redirect(f, connection, buf_text(&url), NULL);
-}
-
 static void serve_key(struct frontend *f, uint64_t connection, const struct http_request *request)
 {
 	struct pending_sign_in pending;
 	char key[FORM_MAX];
 
 	if (sign_in_has_provider())
-		sign_in_reject(f, connection, 403, NULL,
-		               "this gateway uses an identity provider, not API keys");
+		reject(f, connection, 403, "this gateway uses an identity provider, not API keys");
 	else if (!find_by_form(f, request, &pending))
-		serve_stale_form(f, connection);
+		serve_stale(f, connection);
 	else
 		sign_in_with_key(
 		    f, connection, &pending,
@@ -242,14 +298,14 @@ static void serve_sign_in(struct frontend *f, uint64_t connection,
 	started = find_pending(f, &request->head, 0, &pending) == ST_OK;
 	if (!started) {
 		pending = (struct pending_sign_in){.len = 0};
-		append_data(&pending, LANDING_PATH, strlen(LANDING_PATH));
+		append_data(&pending, ACCOUNT_PATH, strlen(ACCOUNT_PATH));
 	}
 	if (session != NULL && !(pending.for_client && sign_in_has_provider()))
 		sign_in_conclude(f, connection, &pending, &session->caller);
 	else if (started && !sign_in_has_provider())
 		send_key_form(f, connection, &pending, NULL);
 	else
-		begin(f, connection, &request->head, &pending, true);
+		begin(f, connection, &request->head, &pending, AT_SIGN_IN);
 }
 
 static bool find_by_state(struct frontend *f, const struct http_head *head,
@@ -276,7 +332,7 @@ static void serve_callback(struct frontend *f, uint64_t connection,
 	struct oauth_error error;
 
 	if (!sign_in_has_provider() || !find_by_state(f, &request->head, &pending)) {
-		reject_foreign(f, connection);
+		serve_stale(f, connection);
 	} else if (oidc_read_callback(idp_provider(), query, code, &error)) {
 		sign_in_with_code(f, connection, &request->head, &pending, code);
 	} else {
@@ -284,31 +340,38 @@ static void serve_callback(struct frontend *f, uint64_t connection,
 		if (strcmp(error.code, "access_denied") == 0)
 			sign_in_conclude(f, connection, &pending, NULL);
 		else
-			sign_in_reject(f, connection, error.code[0] == '\0' ? 403 : 503, NULL,
-			               error.summary);
+			reject(f, connection, error.code[0] == '\0' ? 403 : 500, error.summary);
 	}
 }
 
+/* The second of two clicks has no session. Another site's form has none either, because the browser
+ * withholds the cookie, and it must not delete that cookie. */
 static void serve_sign_out(struct frontend *f, uint64_t connection,
                            const struct http_request *request)
 {
-	const struct browser_session *session =
-	    sign_in_require(f, connection, request, "You are already signed out.");
+	static const struct page_result stale = {
+	    .status = 403,
+	    .title = "Signing out failed",
+	    .message =
+	        "That form was out of date or came from another site, so it signed nobody out."};
+	const struct browser_session *session = browser_session_of(f, connection);
+	struct browser_event denial = {.action = "sign-out",
+	                               .outcome = CALL_OUTCOME_FORBIDDEN,
+	                               .reason = "the CSRF token is wrong"};
 	char token[CSRF_TOKEN_SIZE];
+	bool is_genuine = !is_from_other_site(&request->head);
 
-	if (session == NULL)
-		return;
-	csrf_token(session->id, token);
-	if (csrf_accepts(request, token)) {
+	if (session != NULL) {
+		csrf_token(session->id, token);
+		is_genuine = csrf_accepts(request, token);
+		denial.identity = session->caller.identity;
+	}
+	if (is_genuine) {
 		sign_out(f, connection, session);
 		return;
 	}
-	browser_record(f, connection,
-	               &(struct browser_event){"sign-out", session->caller.identity,
-	                                       CALL_OUTCOME_FORBIDDEN, "the CSRF token is wrong"});
-	frontend_send_error_page(
-	    f, connection, 403, "You are still signed in",
-	    "The form is out of date. Reload your account page and try again.");
+	browser_record(f, connection, &denial);
+	result_send(f, connection, &stale, NULL);
 }
 
 enum { GET = 1U << HTTP_METHOD_GET, POST = 1U << HTTP_METHOD_POST };

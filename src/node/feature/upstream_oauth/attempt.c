@@ -20,15 +20,15 @@
 #include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "lib/web/form.h"
-#include "lib/web/html.h"
-#include "lib/web/page.h"
 #include "mcp/jsonrpc.h"
 #include "node/feature/fetch/guard.h"
 #include "node/feature/secrets/key_file.h"
+#include "node/feature/sign_in/result.h"
 #include "node/feature/sign_in/sign_in.h"
 #include "node/feature/upstream_oauth/clients.h"
 #include "node/feature/upstream_oauth/grants.h"
 #include "node/feature/upstream_oauth/link.h"
+#include "replication/store/store.h"
 #include "upstream/auth/token_response.h"
 #include "upstream/catalog.h"
 #include "upstream/login.h"
@@ -45,6 +45,8 @@ enum {
 	FAILURE_WINDOW_MS = 15 * 60 * 1000,
 	CHECK_INTERVAL_MS = 3600 * 1000,
 	CHECK_RETRY_MS = 60 * 1000,
+	COOKIE_NAME_SIZE = sizeof COOKIE_NAME + 1 + 12,
+	COOKIE_BYTES_ROOMY = 4096, /* all cookies must fit in the 8 KiB that proxies allow */
 };
 
 /* One request. It outlives its connection, and is freed when it responds. A periodic check is
@@ -58,6 +60,10 @@ struct attempt {
 	char *upstream; /* its name; owned, like all that follows */
 	char *url;
 	struct http_fetch fetch;
+	char cookie_name[COOKIE_NAME_SIZE];
+	int64_t began_ms;    /* Unix time at which the user opened the link */
+	bool has_sent;       /* a request to another server, so the browser's must not be resent */
+	const char *summary; /* of a failure; see connect_reject() */
 
 	/* For the link. */
 	char further_scope[CONNECT_SCOPE_SIZE];
@@ -74,34 +80,39 @@ struct attempt {
 
 /* --- Outcomes --------------------------------------------------------------------------------- */
 
+/* result has the status, and the time of its claim. */
 static void send_rejection(struct frontend *f, uint64_t connection, struct call_record record,
-                           unsigned code)
+                           struct page_result result, const char *summary)
 {
 	struct gateway *gw = gateway_of(f);
 	char id[REQUEST_ID_SIZE];
-	struct buf html;
+	AUTO_BUF message = buf_with_limit(SIZE_MAX);
 
 	gateway_next_request_id(gw, id);
 	record.request_id = id;
 	record.method = "(PAGE)";
 	record.tool = "connect";
-	if (code == 403)
+	if (result.status == 403)
 		record.outcome = CALL_OUTCOME_FORBIDDEN;
 	else
-		record.outcome = code < 500 ? CALL_OUTCOME_INVALID : CALL_OUTCOME_UNAVAILABLE;
+		record.outcome =
+		    result.status < 500 ? CALL_OUTCOME_INVALID : CALL_OUTCOME_UNAVAILABLE;
 	(void)audit_log_record(gw->audit, &record);
-	page_begin(&html, "Not connected");
-	html_printf(&html,
-	            "<p class=\"error\" role=\"alert\">Cannot connect %s: %s.</p>"
-	            "<p>Start again from <a href=\"%s/account\">your account</a>. If that does not "
-	            "help, give an operator this request ID: <code>%s</code></p>",
-	            record.upstream != NULL ? record.upstream : "the server", record.reason,
-	            sign_in_base_url(), id);
-	frontend_send_page(f, connection, code, &html, NULL);
+	buf_printf(&message,
+	           "Cannot connect %s: %s.\nTry again. If that does not "
+	           "help, give an operator this request ID: %s",
+	           record.upstream != NULL ? record.upstream : "the server",
+	           summary != NULL ? summary : record.reason, id);
+	result.claim = record.upstream != NULL ? CLAIM_NOT_CONNECTED : CLAIM_NOTHING;
+	result.upstream = record.upstream;
+	result.title = "Connecting failed";
+	result.message = buf_text(&message);
+	result.detail = summary != NULL ? record.reason : NULL;
+	result_send(f, connection, &result, NULL);
 }
 
 void connect_reject(struct frontend *f, const struct connect_request *request, unsigned code,
-                    const char *cause)
+                    const char *cause, const char *summary)
 {
 	struct call_record record =
 	    gateway_describe_call(gateway_of(f), NULL, NULL, frontend_now_us(f));
@@ -112,7 +123,9 @@ void connect_reject(struct frontend *f, const struct connect_request *request, u
 	record.user = request->session != NULL ? request->session->caller.identity.user : NULL;
 	record.upstream = request->login != NULL ? request->login->name : NULL;
 	record.reason = cause;
-	send_rejection(f, request->connection, record, code);
+	send_rejection(f, request->connection, record,
+	               (struct page_result){.status = code, .since_ms = frontend_agreed_wall_ms(f)},
+	               summary);
 }
 
 static void attempt_free(struct attempt *attempt)
@@ -142,8 +155,12 @@ static void attempt_fail(struct attempt *attempt, unsigned code, const char *cau
 	record.user = attempt->user;
 	record.upstream = attempt->upstream;
 	record.reason = cause;
+	if (code > 500 && attempt->has_sent)
+		code = 500;
 	if (attempt->user[0] != '\0')
-		send_rejection(f, attempt->connection, record, code);
+		send_rejection(f, attempt->connection, record,
+		               (struct page_result){.status = code, .since_ms = attempt->began_ms},
+		               attempt->summary);
 	attempt_free(attempt);
 }
 
@@ -175,6 +192,7 @@ static void attempt_fail_at_provider(struct attempt *attempt, unsigned code, con
                                      const struct oauth_error *error)
 {
 	char text[OAUTH_PROBLEM_SIZE];
+	char summary[OAUTH_PROBLEM_SIZE];
 	struct upstream_login login;
 
 	(void)snprintf(text, sizeof text, "%s%s%s", step, error->detail, advice_for(error->code));
@@ -184,6 +202,9 @@ static void attempt_fail_at_provider(struct attempt *attempt, unsigned code, con
 			memcpy(login.health->request_problem, text, sizeof text);
 	}
 	(void)snprintf(text, sizeof text, "%s%s%s", step, error->summary, advice_for(error->code));
+	(void)snprintf(summary, sizeof summary, "%s%s", step, error->summary);
+	if (advice_for(error->code)[0] != '\0')
+		attempt->summary = summary;
 	attempt_fail(attempt, code, text);
 }
 
@@ -240,6 +261,27 @@ static struct attempt *attempt_new(struct connect_attempts *attempts,
 	return NULL;
 }
 
+/* Each upstream has its own cookie, so that several tabs can connect at once. They share one while
+ * a node of an earlier release may get the callback, or if the browser has too many cookies. */
+static void choose_cookie(struct attempt *attempt, const struct http_head *head)
+{
+	char digest[GRANT_DIGEST_SIZE];
+	char value[COOKIE_VALUE_MAX + 1];
+	size_t cookie_bytes = 0;
+
+	grant_digest(attempt->upstream, digest);
+	(void)snprintf(attempt->cookie_name, COOKIE_NAME_SIZE, COOKIE_NAME "-%.12s", digest);
+	if (cookie_value(head, attempt->cookie_name, value, sizeof value) == ST_OK)
+		return;
+	for (size_t i = 0; i < head->n_headers; i++) {
+		if (http_text_iequals(&head->headers[i].name, "Cookie"))
+			cookie_bytes += head->headers[i].value.len;
+	}
+	if (cookie_bytes > COOKIE_BYTES_ROOMY ||
+	    frontend_state_version(attempt->attempts->frontend) < STATE_VERSION_0_12)
+		(void)snprintf(attempt->cookie_name, COOKIE_NAME_SIZE, COOKIE_NAME);
+}
+
 /* Returns NULL after responding. */
 static struct attempt *attempt_admit(struct connect_attempts *attempts,
                                      const struct connect_request *request)
@@ -250,10 +292,12 @@ static struct attempt *attempt_admit(struct connect_attempts *attempts,
 
 	if (attempt == NULL) {
 		connect_reject(attempts->frontend, request, 503,
-		               "too many attempts are in progress");
+		               "too many attempts are in progress", NULL);
 		return NULL;
 	}
 	attempt->connection = request->connection;
+	attempt->began_ms = frontend_agreed_wall_ms(attempts->frontend);
+	choose_cookie(attempt, request->head);
 	gateway_client_address(gateway_of(attempts->frontend), request->connection, request->head,
 	                       attempt->address);
 	(void)snprintf(attempt->user, sizeof attempt->user, "%s", user);
@@ -271,6 +315,7 @@ static void attempt_fetch(struct attempt *attempt, const char *url, const char *
 	                                            .at_most_once = body.len > 0,
 	                                            .guard = fetch_guard()};
 
+	attempt->has_sent = true;
 	if (http_fetch_start(&attempt->fetch, attempt->attempts->pool, &request, OAUTH_DOCUMENT_MAX,
 	                     on_done) != ST_OK)
 		attempt_fail(attempt, 503, status_text(ST_NOMEM));
@@ -313,7 +358,8 @@ static json_t *unseal_pending(const struct attempt *attempt, const struct connec
 	json_t *pending = NULL;
 	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 
-	if (cookie_value(request->head, COOKIE_NAME, sealed, sizeof sealed) == ST_OK &&
+	if ((cookie_value(request->head, attempt->cookie_name, sealed, sizeof sealed) == ST_OK ||
+	     cookie_value(request->head, COOKIE_NAME, sealed, sizeof sealed) == ST_OK) &&
 	    keyring_unseal(secrets_keyring(), COOKIE_BINDING(request->session, attempt),
 	                   text_view(sealed), &plain) == ST_OK)
 		pending = json_parse(buf_view(&plain));
@@ -358,10 +404,10 @@ static void redirect_to_server(struct attempt *attempt, const struct browser_ses
 		frontend_redirect(
 		    f, attempt->connection, buf_text(&url),
 		    (const struct cookie[]){
-		        {COOKIE_NAME, buf_text(&sealed), AUTHORIZATION_LIFETIME_S}, {0}});
+		        {attempt->cookie_name, buf_text(&sealed), AUTHORIZATION_LIFETIME_S}, {0}});
 		attempt_free(attempt);
 	} else if (st == ST_OK || st == ST_LIMIT) {
-		attempt_fail(attempt, 502,
+		attempt_fail(attempt, 500,
 		             "its URLs and client credentials exceed the 4000 bytes of a cookie");
 	} else {
 		attempt_fail(attempt, 503, "the request cannot be encrypted");
@@ -398,7 +444,7 @@ static void on_client(struct client_lookup *lookup, json_t *client)
 		redirect_with_document(attempt, session);
 	else
 		attempt_fail_at_provider(
-		    attempt, 502,
+		    attempt, 500,
 		    "registering with its authorization server failed: ", &lookup->error);
 }
 
@@ -425,7 +471,7 @@ static void choose_client(struct attempt *attempt)
 	if (attempt->abandoned != NULL && !count_failure(attempt, 1, USER_FAILURES_MAX / 2))
 		attempt->client.abandoned_id = NULL;
 	if (attempt->client.scope == NULL)
-		attempt_fail(attempt, 502, "the scopes that it asks for exceed 16 KiB");
+		attempt_fail(attempt, 500, "the scopes that it asks for exceed 16 KiB");
 	else if (client_id != NULL)
 		redirect_to_server(
 		    attempt, session,
@@ -438,7 +484,7 @@ static void choose_client(struct attempt *attempt)
 }
 
 /* problem is a buffer of OAUTH_PROBLEM_SIZE bytes, which is empty after a success. */
-static void finish_discovery(struct attempt *attempt, unsigned code, char *problem)
+static void finish_discovery(struct attempt *attempt, char *problem)
 {
 	const int64_t wait_ms = oauth_wait_ms(attempt->fetch.code, attempt->fetch.retry_after_ms);
 	const int64_t retry_ms = wait_ms > CHECK_RETRY_MS ? wait_ms : CHECK_RETRY_MS;
@@ -454,12 +500,15 @@ static void finish_discovery(struct attempt *attempt, unsigned code, char *probl
 	(void)snprintf(login.health->discovery_problem, OAUTH_PROBLEM_SIZE, "%s", problem);
 	login.health->next_discovery_ms = frontend_now_us(attempt->attempts->frontend) / 1000 +
 	                                  (problem[0] != '\0' ? retry_ms : CHECK_INTERVAL_MS);
-	if (problem[0] != '\0')
-		attempt_fail(attempt, code, problem);
-	else if (attempt->user[0] != '\0')
+	if (problem[0] != '\0') {
+		attempt->summary =
+		    "its login service is unavailable, or is not set up for this gateway";
+		attempt_fail(attempt, 500, problem);
+	} else if (attempt->user[0] != '\0') {
 		choose_client(attempt);
-	else
+	} else {
 		attempt_free(attempt);
+	}
 }
 
 static void on_metadata(struct http_fetch *fetch);
@@ -485,7 +534,7 @@ static void continue_discovery(struct attempt *attempt)
 		    "register the redirect URI %.250s, and set \"issuer\": \"%.250s\", "
 		    "\"clientId\" and \"clientSecret\" in \"oauth\"",
 		    buf_text(&attempt->redirect_uri), json_string_value(discovery->issuer));
-	finish_discovery(attempt, attempt->fetch.code >= 500 ? 503 : 502, problem);
+	finish_discovery(attempt, problem);
 }
 
 static void on_metadata(struct http_fetch *fetch)
@@ -498,7 +547,7 @@ static void on_metadata(struct http_fetch *fetch)
 		(void)snprintf(problem, sizeof problem, "fetching its OAuth metadata failed: %s",
 		               fetch->failure);
 		oauth_sanitize(problem);
-		finish_discovery(attempt, 503, problem);
+		finish_discovery(attempt, problem);
 		return;
 	}
 	if (!discovery_follow_redirect(&attempt->discovery, fetch->code, fetch->location))
@@ -523,6 +572,7 @@ void connect_begin(struct connect_attempts *attempts, const struct connect_reque
 		    "\"%.300s\" in \"oauth\"",
 		    further_scope, ceiling);
 		oauth_sanitize(problem);
+		attempt->summary = "it asks for more permissions than an operator has allowed";
 		attempt_fail(attempt, 403, problem);
 		return;
 	}
@@ -557,28 +607,35 @@ void connect_check_upstreams(struct connect_attempts *attempts)
 
 /* --- The callback ----------------------------------------------------------------------------- */
 
+static void send_connected(const struct attempt *attempt, const struct cookie *cookies)
+{
+	struct frontend *f = attempt->attempts->frontend;
+	AUTO_BUF message = buf_with_limit(SIZE_MAX);
+
+	buf_printf(&message, "%s is connected for %s. Return to your client and retry.",
+	           upstream_set_title(gateway_of(f)->config.upstreams, attempt->upstream,
+	                              attempt->upstream),
+	           attempt->user);
+	result_send(f, attempt->connection,
+	            &(struct page_result){.status = 200,
+	                                  .claim = CLAIM_CONNECTED,
+	                                  .upstream = attempt->upstream,
+	                                  .message = buf_text(&message)},
+	            cookies);
+}
+
 static void send_success(const struct attempt *attempt)
 {
 	struct frontend *f = attempt->attempts->frontend;
 	const struct browser_session *session = browser_session_of(f, attempt->connection);
 	struct upstream_login login;
-	struct buf html;
 
 	if (session != NULL && find_login(attempt, &login))
 		upstream_load_tools(
 		    login.provider,
 		    gateway_principal_digest(gateway_of(f), session->caller.principal),
 		    attempt->user, true);
-	page_begin(&html, "Connected");
-	html_printf(
-	    &html,
-	    "<p class=\"notice\" role=\"status\">%s is connected for %s. Return to your "
-	    "client and retry.</p><p><a class=\"button\" href=\"%s/account\">Your account</a></p>",
-	    upstream_set_title(gateway_of(f)->config.upstreams, attempt->upstream,
-	                       attempt->upstream),
-	    attempt->user, sign_in_base_url());
-	frontend_send_page(f, attempt->connection, 200, &html,
-	                   (const struct cookie[]){{.name = COOKIE_NAME}, {0}});
+	send_connected(attempt, (const struct cookie[]){{.name = attempt->cookie_name}, {0}});
 }
 
 static void on_stored(void *arg, enum status st)
@@ -592,7 +649,7 @@ static void on_stored(void *arg, enum status st)
 	if (st == ST_OK || st == ST_CLOSED)
 		attempt_free(attempt);
 	else if (st == ST_MALFORMED)
-		attempt_fail(attempt, 502, OAUTH_TOKEN_TOO_LONG);
+		attempt_fail(attempt, 500, OAUTH_TOKEN_TOO_LONG);
 	else if (st == ST_LIMIT)
 		attempt_fail(attempt, 503, table_describe_full(&grants_table, version, limit));
 	else
@@ -614,7 +671,6 @@ static void on_token(struct http_fetch *fetch)
 	struct attempt *attempt = CONTAINER_OF(fetch, struct attempt, fetch);
 	const struct grant_name name = {attempt->user, attempt->upstream, attempt->url};
 	struct oauth_response response = oauth_response_of_fetch(&attempt->request, fetch);
-	const unsigned code = fetch->failure[0] != '\0' || fetch->code >= 500 ? 503 : 502;
 	struct upstream_login login;
 
 	if (oauth_request_retry(&attempt->request, &response)) {
@@ -625,7 +681,7 @@ static void on_token(struct http_fetch *fetch)
 		registered_client_discard(attempt->upstream,
 		                          json_opt_str(attempt->grant, "client_id"));
 	if (response.outcome != OAUTH_ISSUED) {
-		attempt_fail_at_provider(attempt, response.outcome == OAUTH_REFUSED ? 403 : code,
+		attempt_fail_at_provider(attempt, response.outcome == OAUTH_REFUSED ? 403 : 500,
 		                         "redeeming the code failed: ", &response.error);
 	} else if (attempt_resume(attempt, &login) != NULL) {
 		login.health->request_problem[0] = '\0';
@@ -650,6 +706,14 @@ void connect_complete(struct connect_attempts *attempts, const struct connect_re
 	if (attempt == NULL)
 		return;
 	attempt->pending = unseal_pending(attempt, request);
+	attempt->began_ms = authorization_began_ms(attempt->pending, form_of_query(request->head));
+	/* The callback may be repeated after it has succeeded, which deletes its cookie. */
+	if (attempt->began_ms == 0 &&
+	    grants_exists(&(struct grant_name){attempt->user, attempt->upstream, attempt->url})) {
+		send_connected(attempt, NULL);
+		attempt_free(attempt);
+		return;
+	}
 	if (!authorization_read_response(attempt->pending, form_of_query(request->head),
 	                                 frontend_agreed_wall_ms(attempts->frontend), code,
 	                                 &error)) {
@@ -658,6 +722,10 @@ void connect_complete(struct connect_attempts *attempts, const struct connect_re
 	}
 	if (!authorization_is_current(attempt->pending, request->login->options)) {
 		attempt_fail(attempt, 503, "its configuration has changed");
+		return;
+	}
+	if (frontend_is_resend(request->head)) {
+		attempt_fail(attempt, 500, CALLBACK_RESENT);
 		return;
 	}
 	if (!count_failure(attempt, 1, USER_FAILURES_MAX)) {

@@ -41,9 +41,10 @@ void connect_complete(struct connect_attempts *attempts, const struct connect_re
  * users do. Call it on every tick. */
 void connect_check_upstreams(struct connect_attempts *attempts);
 
-/* Audit a rejection and respond with an error page. Its session and login may be NULL. */
+/* Audit a rejection and respond. The request's session and login may be NULL. If cause is meant for
+ * operators, summary is what the user is told; otherwise it is NULL. */
 void connect_reject(struct frontend *f, const struct connect_request *request, unsigned code,
-                    const char *cause);
+                    const char *cause, const char *summary);
 
 /* Cancel the requests to other servers, without responding. Call it before closing the pool. */
 void connect_cancel_all(struct connect_attempts *attempts);

@@ -49,11 +49,11 @@ static bool find_upstream(struct frontend *f, struct connect_request *request, c
 	const struct gateway *gw = gateway_of(f);
 
 	if (secrets_keyring() == NULL)
-		connect_reject(f, request, 503, "the gateway's key file is missing or wrong");
+		connect_reject(f, request, 503, "the gateway's key file is missing or wrong", NULL);
 	else if (!upstream_set_find_login(gw->config.upstreams, name, login) ||
 	         !access_allows_some(gw, &request->session->caller, name))
 		connect_reject(f, request, 404,
-		               "none of your servers that need a login has this name");
+		               "none of your servers that need a login has this name", NULL);
 	else
 		request->login = login;
 	return request->login != NULL;
@@ -61,15 +61,18 @@ static bool find_upstream(struct frontend *f, struct connect_request *request, c
 
 static void reject_foreign_link(struct frontend *f, const struct connect_request *request)
 {
+	static const char foreign[] =
+	    "the link is incomplete or was made for another user than the one who is signed in";
 	const char *mismatch = sign_in_claim_mismatch(
 	    feature_context(&upstream_oauth_feature)->host->config, sign_in_settings());
 	char cause[512];
 
-	(void)snprintf(
-	    cause, sizeof cause,
-	    "the link is incomplete or was made for another user than the one who is signed in%s%s",
-	    mismatch == NULL ? "" : ". For the operator: ", mismatch == NULL ? "" : mismatch);
-	connect_reject(f, request, 403, cause);
+	(void)snprintf(cause, sizeof cause, "%s. For the operator: %s", foreign,
+	               mismatch == NULL ? "" : mismatch);
+	if (mismatch == NULL)
+		connect_reject(f, request, 403, foreign, NULL);
+	else
+		connect_reject(f, request, 403, cause, foreign);
 }
 
 static void serve_link(struct frontend *f, uint64_t connection, const struct http_request *http)
@@ -89,8 +92,8 @@ static void serve_link(struct frontend *f, uint64_t connection, const struct htt
 	if (request.session == NULL || !find_upstream(f, &request, name, &login))
 		return;
 	if (scope_st == ST_LIMIT)
-		connect_reject(f, &request, 400,
-		               "the further scopes that it asks for exceed 2 KiB");
+		connect_reject(f, &request, 400, "the further scopes that it asks for exceed 2 KiB",
+		               NULL);
 	else if (connect_link_matches(
 	             &(struct connect_link){request.session->caller.identity.user, name, scope},
 	             tag))
@@ -109,7 +112,7 @@ static void serve_callback(struct frontend *f, uint64_t connection, const struct
 
 	read_name(&http->head, CONNECT_CALLBACK_PATH, name);
 	if (request.session == NULL)
-		connect_reject(f, &request, 403, "this browser is not signed in");
+		connect_reject(f, &request, 403, "this browser is not signed in", NULL);
 	else if (find_upstream(f, &request, name, &login))
 		connect_complete(attempts_of_node(), &request);
 }

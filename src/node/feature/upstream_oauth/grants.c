@@ -456,7 +456,7 @@ static const char *explain_failed_lookup(enum status st)
 	if (st == ST_IO)
 		return "the server's login provider is unavailable";
 	if (st == ST_UNSUPPORTED)
-		return "secrets_key_file lacks the key to decrypt it";
+		return "the gateway's key file lacks the key to decrypt it";
 	return status_text(st);
 }
 
