@@ -232,8 +232,8 @@ class Deployment(Lab):
         path.write_text(self.size.rules_file(self.grants_spare_tool))
         self.nodes[0].admin("apply", "--rules", path, "--yes")
 
-    def deploy(self):
-        """Start everything, create the users' keys, and give the cluster a history."""
+    def deploy(self, has_history=True):
+        """Start everything, create the users' keys, and by default give the cluster a history."""
         self.start_upstream()
         self.start()
         self.wait_listed(*map(server_name, range(self.size.servers)))
@@ -249,8 +249,9 @@ class Deployment(Lab):
         with concurrent.futures.ThreadPoolExecutor(len(self.nodes)) as pool:
             self.keys = [key for keys in pool.map(self.create_keys, batches) for key in keys]
         progress("created the keys")
-        aging.age(self, self.change_rules)
-        progress("the cluster has revisions, a snapshot and a failover behind it")
+        if has_history:
+            aging.age(self, self.change_rules)
+            progress("the cluster has revisions, a snapshot and a failover behind it")
         for port in self.ports:
             self.start_proxy(port)
 

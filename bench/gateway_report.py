@@ -56,11 +56,7 @@ SUITES = {
             for path in ("round-robin", "baseline")
             for cell in (TYPICAL_INSTANT, TYPICAL)
         ),
-        *(TYPICAL._replace(path=path, rate=200) for path in ("round-robin", "supergateway")),
-        *(
-            TYPICAL_MUTATING._replace(path=path)
-            for path in ("round-robin", "baseline", "supergateway")
-        ),
+        *(TYPICAL_MUTATING._replace(path=path) for path in ("round-robin", "baseline")),
         *(HEAVY_MUTATING._replace(path=path) for path in ("encrypted", "baseline")),
     ],
     "instant": [
@@ -192,13 +188,6 @@ class Report:
                 operator.truediv,
                 (TYPICAL, "cpu_us"),
                 (TYPICAL_INSTANT, "cpu_us"),
-            ),
-            self.target_row(
-                "CPU of a mutating call of 4 kB, relative to supergateway",
-                None,
-                operator.truediv,
-                (TYPICAL_MUTATING, "cpu_us"),
-                (TYPICAL_MUTATING._replace(path="supergateway"), "cpu_us"),
             ),
             self.target_row(
                 "Writes to three disks, relative to results of 20 kB",
