@@ -96,7 +96,8 @@ static bool source_is_starting(const struct catalog_source *s, unsigned kinds)
 static const struct catalog_entry *source_find_skill_of(const struct catalog_source *s,
                                                         const char *uri)
 {
-	char name[CATALOG_NAME_MAX + sizeof SKILL_URI_SUFFIX];
+	/* too large to clear for each link of a result */
+	[[gnu::uninitialized]] char name[CATALOG_NAME_MAX + sizeof SKILL_URI_SUFFIX];
 	const struct catalog_entry *skill = NULL;
 
 	for (size_t len = 0;

@@ -94,17 +94,20 @@ void buf_text16(struct buf *b, const char *text)
 
 void buf_vprintf(struct buf *b, const char *fmt, va_list args)
 {
+	char short_text[256]; /* spares most texts a second pass */
 	va_list args_copy;
 	int len;
 	uint8_t *at;
 
 	va_copy(args_copy, args);
-	len = vsnprintf(NULL, 0, fmt, args_copy);
+	len = vsnprintf(short_text, sizeof short_text, fmt, args_copy);
 	va_end(args_copy);
 	assert(len >= 0);
 	at = buf_extend(b, (size_t)len);
 	/* buf_extend() always reserves one byte after the contents for the NUL. */
-	if (at != NULL)
+	if (at != NULL && (size_t)len < sizeof short_text)
+		memcpy(at, short_text, (size_t)len + 1);
+	else if (at != NULL)
 		(void)vsnprintf((char *)at, (size_t)len + 1, fmt, args);
 }
 

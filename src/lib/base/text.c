@@ -4,15 +4,29 @@
 
 #include "lib/base/byte_vector.h"
 
-/* Few positions have both the first and the last byte of the word. */
+enum { JUMP_INTERVAL = 2048 }; /* bytes */
+
+/* Few positions have both the first and the last byte of the word. memchr() is faster still where
+ * the first byte is absent, as a quote is from Base64, so it gets a turn at intervals. */
 const uint8_t *text_find(struct bytes_view text, const char *word)
 {
 	const size_t len = strlen(word);
 	const signed char first = (signed char)word[0];
 	const signed char last = (signed char)word[len - 1];
+	size_t next_jump = 0;
 	size_t at = 0;
 
 	while (text.len - at >= len + BYTE_VECTOR_LEN) {
+		if (at >= next_jump) {
+			const uint8_t *start = memchr(text.at + at, word[0], text.len - at);
+
+			if (start == NULL)
+				return NULL;
+			at = (size_t)(start - text.at);
+			next_jump = at + JUMP_INTERVAL;
+			continue;
+		}
+
 		const byte_vector starts = byte_vector_load(text.at + at) == first;
 		const byte_vector ends = byte_vector_load(text.at + at + len - 1) == last;
 		const size_t skipped = byte_vector_first(starts & ends);

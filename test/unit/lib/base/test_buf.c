@@ -76,6 +76,18 @@ TEST(text_is_formatted_and_consumed)
 	buf_close(&b);
 }
 
+TEST(formatted_text_of_any_length_is_complete)
+{
+	for (int len = 1; len < 600; len++) {
+		AUTO_BUF b = buf_with_limit(SIZE_MAX);
+
+		buf_printf(&b, "%*s", len, "x");
+		assert_int_equal(b.len, len);
+		assert_int_equal(strspn(buf_text(&b), " "), len - 1);
+		assert_string_equal(buf_text(&b) + len - 1, "x");
+	}
+}
+
 TEST(large_buffer_has_little_spare_capacity)
 {
 	AUTO_BUF b = buf_with_limit(SIZE_MAX);

@@ -31,6 +31,21 @@ TEST(words_are_found_as_by_memmem)
 	}
 }
 
+TEST(word_is_found_anywhere_after_long_runs_without_its_first_byte)
+{
+	static const char word[] = "\"uri\"";
+	uint8_t text[6000];
+	const struct bytes_view all = {text, sizeof text};
+
+	for (size_t planted = 0; planted <= sizeof text - strlen(word); planted++) {
+		memset(text, 'A', sizeof text);
+		text[planted / 3] = '"';
+		assert_null(text_find(all, word));
+		memcpy(text + planted, word, sizeof word - 1);
+		assert_ptr_equal(text_find(all, word), text + planted);
+	}
+}
+
 TEST(empty_text_has_no_word)
 {
 	assert_null(text_find((struct bytes_view){NULL, 0}, "a"));
