@@ -139,7 +139,7 @@ static void link_write_async(struct net_conn *c)
  * if an error closed the connection. */
 static enum status link_try_write(struct net_conn *c, const struct link_chunk *chunks, size_t n)
 {
-	uv_buf_t bufs[LINK_CHUNKS_MAX];
+	[[gnu::uninitialized]] uv_buf_t bufs[LINK_CHUNKS_MAX]; /* too large to clear each time */
 	size_t bytes = 0;
 	int rc;
 

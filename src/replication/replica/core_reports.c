@@ -68,13 +68,11 @@ static void broadcast_report(struct core *c, const struct member_report *report)
 	free(status);
 }
 
-void core_reports_step(struct core *c, int64_t now_us)
+static void publish_own_report(struct core *c, int64_t now_us)
 {
 	const int64_t since_us = cluster_state_since_us(c->cluster);
 	struct member_report report = {0};
 
-	if (c->ops.fill_report == NULL || now_us < c->reports.next_us)
-		return;
 	c->reports.next_us = now_us + REPORT_INTERVAL_US;
 	/* The state may have changed since now_us was read, earlier in this iteration. */
 	report.state_ms = now_us > since_us ? (uint64_t)(now_us - since_us) / 1000 : 0;
@@ -82,6 +80,12 @@ void core_reports_step(struct core *c, int64_t now_us)
 	c->ops.fill_report(c->ops.arg, &report);
 	save_report(c, c->config.cluster.self, &report);
 	broadcast_report(c, &report);
+}
+
+void core_reports_step(struct core *c, int64_t now_us)
+{
+	if (c->ops.fill_report != NULL && now_us >= c->reports.next_us)
+		publish_own_report(c, now_us);
 }
 
 int64_t core_reports_deadline_us(const struct core *c)
