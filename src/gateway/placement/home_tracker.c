@@ -308,17 +308,23 @@ static bool awaits_report(const struct home_tracker *tracker)
 	       home_table_awaits_member(trackers->table);
 }
 
+/* Nodes that share a disk and both drain must not keep taking the row from each other. The policy
+ * is asked only if there is a row to take, because it counts all of the node's processes. */
+static bool will_stay(const struct home_tracker *tracker)
+{
+	const struct view view = look(tracker);
+
+	if (!tracker->use.is_attached || !view.has_row ||
+	    view.row.original.member == own_id(tracker))
+		return true;
+	return placement_policy_can_start(tracker->trackers->policy, tracker->provider);
+}
+
 enum home_wait home_tracker_prepare(struct home_tracker *tracker)
 {
-	const struct home_trackers *trackers = tracker->trackers;
-
 	if (awaits_report(tracker))
 		return HOME_WAIT_ATTACHED;
-	/* Nodes that share a disk and both drain would otherwise keep taking the row. */
-	return advance(tracker,
-	               !tracker->use.is_attached ||
-	                   placement_policy_can_start(trackers->policy, tracker->provider) ||
-	                   look(tracker).row.original.member == own_id(tracker));
+	return advance(tracker, will_stay(tracker));
 }
 
 static struct home_status find_status(const struct home_tracker *tracker, const struct view *view)
