@@ -20,7 +20,7 @@ INTRODUCTION = """# Command-line reference
 [`erlmcp`](#erlmcp) and [`erlmcp-admin`](#erlmcp-admin) reach the local node, even when it is fenced,
 through the control socket in its data directory. `ERLMCP_DATA_DIR` or `--data-dir` overrides the
 default, the release's `data/`. Any [setting](configuration.md) can precede the command as
-`--key value`, and `--help` can follow it.
+`--key value`, and `--help` can follow it. With `--json`, a command prints JSON.
 
 [Command details](command-details.md) has the exit codes, the expressions of `eval`, and `erl`."""
 # The pages that explain commands further, relative to PAGE.
@@ -66,10 +66,20 @@ def link(target):
     return f"[{re.search('^# (.*)', page, re.M)[1]}]({target})"
 
 
-def describe_command(program, name):
+def is_evident(block, command):
+    """Return whether a block of a command's help only repeats its usage."""
+    return block.split() in (["Example:", *command.split()], "Options: --json Print JSON.".split())
+
+
+def describe_command(program, name, first_with_options):
     usage, *paragraphs = help_of(program, *name.split()).split("\n\n")
     blocks = [text for text in paragraphs if text.startswith(("Options:", "Example:"))]
     prose = " ".join(text for text in paragraphs if text not in blocks)
+    blocks = [text for text in blocks if not is_evident(text, f"{program.name} {name}")]
+    if blocks and blocks[0].startswith("Options:"):
+        if (first := first_with_options.setdefault(blocks[0], name)) != name:
+            prose += f" It has the options of `{first}`."
+            del blocks[0]
     links = [link(target) for target, names in RELATED.items() if re.fullmatch(names, name)]
     yield f"#### {program.name} {name}"
     yield textwrap.fill(prose, 100, break_on_hyphens=False)
@@ -79,6 +89,7 @@ def describe_command(program, name):
 
 
 def describe_program(program):
+    first_with_options = {}
     yield f"## {program.name}"
     for group in help_of(program).split("\n\n")[1:-1]:
         heading, *rows = group.splitlines()
@@ -86,7 +97,7 @@ def describe_program(program):
         names = [row.strip().split("  ")[0] for row in rows]
         yield ",\n".join(f"[`{name}`](#{program.name}-{name.replace(' ', '-')})" for name in names)
         for name in names:
-            yield from describe_command(program, name)
+            yield from describe_command(program, name, first_with_options)
 
 
 def main():
