@@ -16,6 +16,8 @@
 #define EXPANSION_PROBLEM                                                                          \
 	"nothing is expanded in this file; write the value itself, or put it in single quotes if " \
 	"it is meant literally"
+#define BACKSLASH_PROBLEM \
+	"systemd would drop a backslash in the value; put the value in single quotes, on one line"
 #define TYPOGRAPHIC_QUOTE "(\u2018|\u2019|\u201a|\u201c|\u201d|\u201e|\u00ab|\u00bb)"
 
 /* A $ in the middle of a word, as in a password, matches none of these. */
@@ -41,8 +43,7 @@ static const struct {
     {"^" TYPOGRAPHIC_QUOTE "|" TYPOGRAPHIC_QUOTE "$",
      "the value has typographic quotes; replace them with ', or put it in single quotes if they "
      "belong to it"},
-    {"[\\]$", "a value cannot continue on the next line; join the lines, or put it in single "
-              "quotes if it ends with a backslash"},
+    {"[\\]", BACKSLASH_PROBLEM},
 };
 
 static const char *skip_blanks(const char *at)
@@ -70,15 +71,7 @@ static bool matches(const char *value, const char *pattern)
 /* Return whether the value starts or ends with a space, such as U+00A0. */
 static bool has_outer_space(const char *value)
 {
-	bool is_space = false;
-
-	for (const char *at = value; *at != '\0';) {
-		const size_t width = pattern_space_width(at);
-
-		is_space = width > 0;
-		at += is_space ? width : 1;
-	}
-	return is_space || pattern_space_width(value) > 0;
+	return pattern_trimmed_length(value) < strlen(value) || pattern_space_width(value) > 0;
 }
 
 /* --- Values: each function returns NULL, or the problem -------------------------------------- */
@@ -163,10 +156,14 @@ static const char *parse_quoted(struct env_parser *parser, const char *open, con
 		       "other kind of quotes";
 	parser->value = unquote(parser, open, close);
 	*ret_last = close;
+	if (parser->syntax == ENV_SYNTAX_DOTENV || *open != '"')
+		return NULL;
 	/* A shell expands between double quotes too. */
-	if (parser->syntax == ENV_SYNTAX_PLAIN && *open == '"' &&
-	    matches(parser->value, expansion_pattern))
+	if (matches(parser->value, expansion_pattern))
 		return EXPANSION_PROBLEM;
+	/* There, systemd keeps a backslash before any other character. */
+	if (matches(parser->value, "[\\]([\\`$]|$)"))
+		return BACKSLASH_PROBLEM;
 	return NULL;
 }
 
@@ -210,6 +207,18 @@ static const char *parse_assignment(struct env_parser *parser, const char *name,
 	return parse_unquoted(parser, value);
 }
 
+/* line is blank or a comment. Returns NULL or the problem. */
+static const char *check_comment(const struct env_parser *parser, const char *line)
+{
+	const size_t len = strcspn(line, LINE_ENDS);
+
+	if (parser->syntax == ENV_SYNTAX_DOTENV || len == 0 || line[len - 1] != '\\')
+		return NULL;
+	return "the comment ends with a backslash, so systemd before version 254 would skip the "
+	       "next "
+	       "line; remove the backslash";
+}
+
 /* Consume all lines up to and including the one that contains last. */
 static void consume_lines(struct env_parser *parser, const char *last)
 {
@@ -232,9 +241,10 @@ bool env_parser_next(struct env_parser *parser)
 		const char *last = start;
 
 		parser->line = parser->lines_consumed + 1;
-		parser->problem = is_empty ? NULL : parse_assignment(parser, start, &last);
+		parser->problem = is_empty ? check_comment(parser, start)
+		                           : parse_assignment(parser, start, &last);
 		consume_lines(parser, last);
-		if (!is_empty)
+		if (!is_empty || parser->problem != NULL)
 			return true;
 	}
 	return false;

@@ -8,8 +8,9 @@
 
 enum env_syntax {
 	/* What systemd and our scripts read in the same way. What looks like an expansion is a
-	 * problem, except in single quotes. So is an unquoted value with a comment, a continuation,
-	 * another assignment, typographic quotes or invisible outer spaces. */
+	 * problem, except in single quotes. So is a backslash that systemd takes for an escape, and
+	 * an unquoted value with a comment, another assignment, typographic quotes or invisible
+	 * outer spaces. */
 	ENV_SYNTAX_PLAIN,
 	/* The .env files of editors. They add `export`, blanks around =, dots and hyphens in names,
 	 * trailing comments, backquotes, quoted values of several lines, and the escapes \n, \" and

@@ -70,6 +70,15 @@ static const char *skip_spaces(const char *text)
 	return text;
 }
 
+size_t pattern_trimmed_length(const char *text)
+{
+	const char *end = text;
+
+	for (const char *at = skip_spaces(text); *at != '\0'; at = skip_spaces(end))
+		end = at + 1;
+	return (size_t)(end - text);
+}
+
 json_t *pattern_trim(const char *text)
 {
 	const bool excludes = *skip_spaces(text) == '!';

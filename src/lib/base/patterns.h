@@ -13,6 +13,9 @@ bool pattern_is_complete(const char *pattern);
 /* Return the number of bytes of the space at the start of text, or 0 if there is none. */
 size_t pattern_space_width(const char *text);
 
+/* Return the length of text without the spaces at its end, including invisible ones. */
+size_t pattern_trimmed_length(const char *text);
+
 /* Return a new JSON string with text, but without the spaces at its ends or after a leading "!".
  * That includes invisible ones, such as U+00A0. A backslash keeps the space that follows it. */
 json_t *pattern_trim(const char *text);

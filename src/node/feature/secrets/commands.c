@@ -8,6 +8,7 @@
 
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
+#include "lib/base/patterns.h"
 #include "lib/os/text_file.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
@@ -77,12 +78,12 @@ static const char *read_standard_input(struct buf *value)
 
 static void trim_white_space(struct buf *value)
 {
+	const char *text = (const char *)value->base;
 	size_t start = 0;
 
-	while (value->len > 0 && isspace(value->base[value->len - 1]))
-		value->len--;
-	while (start < value->len && isspace(value->base[start]))
-		start++;
+	value->len = pattern_trimmed_length(text);
+	while (start < value->len && pattern_space_width(text + start) > 0)
+		start += pattern_space_width(text + start);
 	if (start == 0)
 		return;
 	value->len -= start;

@@ -62,6 +62,8 @@ TEST(plain_syntax_refuses_that_of_its_neighbors)
 	    {"A=k=Basic dXNlcg==\nB=-a --b=c\nC=a;b\nD=it\u2019s\nE=\u00e0",
 	     "<A=k=Basic dXNlcg==><B=-a --b=c><C=a;b><D=it\u2019s><E=\u00e0>"},
 	    {"A=\"a\\nb\"", "<A=a\\nb>"},
+	    {"A=CORP\\svc\nA=\"\\\\host\"\nA=\"a\\$b\"\nA=\"a\\\"\n# C:\\\nB=1", "!1!2!3!4!5<B=1>"},
+	    {"A='\\\\host\\'\n# C:\\dir", "<A=\\\\host\\>"},
 	    {NULL, NULL}};
 
 	check_examples(ENV_SYNTAX_PLAIN, examples);
