@@ -20,6 +20,7 @@
 #include "upstream/config/secret_mask.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/config/user_values.h"
+#include "upstream/config/variables.h"
 #include "upstream/core/state.h"
 #include "upstream/document.h"
 #include "upstream/login_check.h"
@@ -79,10 +80,10 @@ static void check_package_version(const struct upstream_set *set,
 	const bool is_shared = package_recipe_applies(config, set->options.local, &command);
 	bool may_have_token;
 
-	if (config->sandbox == NULL || set->options.local || config->skips_install ||
+	if (set->options.local || config->skips_install ||
 	    !package_command_parse(config->argv, &command))
 		return;
-	if (config->cwd != NULL && !config->has_own_cwd)
+	if (config->sandbox != NULL && config->cwd != NULL && !config->has_own_cwd)
 		upstream_config_warn(config, UPSTREAM_LOG_WARNING, "command",
 		                     "copy the file to a path such as /etc/erlmcp/servers.json, or "
 		                     "set \"install\" to false",
@@ -98,7 +99,8 @@ static void check_package_version(const struct upstream_set *set,
 		    is_shared ? "pin a version, or update it with `erlmcp-admin upstreams update`"
 		              : "pin a version",
 		    "%.128s has no exact version, %s",
-		    may_have_token ? "its package" : command.requirement,
+		    may_have_token ? "its package"
+		                   : variables_as_written(config, command.requirement),
 		    is_shared ? "and each node keeps the one that it installs first"
 		              : "so users and nodes may run different ones");
 }

@@ -23,6 +23,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'package/command.c', 'package/contents.c', 'package/package.c', 'package/recipe.c',
   'package/store.c', 'catalog/tool_set_status.c', 'config/tool_sets.c',
   'document.c', 'trial.c', 'config/literals.c', 'config/arguments.c',
+  'config/home_paths.c', 'config/unexpanded.c',
   'login.c', 'instance/login.c', 'instance/token.c',
   'auth/client_certificate.c', 'auth/token_response.c',
   'process/cgroup_tree.c', 'process/container.c',

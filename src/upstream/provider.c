@@ -210,6 +210,16 @@ bool provider_is_upstream(const struct provider *provider)
 	return provider->start == upstream_start_call;
 }
 
+uint32_t provider_calls_per_minute(const struct provider *provider, const char **ret_name)
+{
+	const struct upstream *up = (const struct upstream *)provider;
+
+	if (!provider_is_upstream(provider))
+		return 0;
+	*ret_name = up->config->name;
+	return up->config->calls_per_minute;
+}
+
 enum upstream_handover upstream_get_handover(struct provider *provider,
                                              const struct affinity_key *key)
 {

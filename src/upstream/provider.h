@@ -3,6 +3,8 @@
 #ifndef UPSTREAM_PROVIDER_H
 #define UPSTREAM_PROVIDER_H
 
+#include <stdint.h>
+
 struct affinity_key;
 struct provider;
 struct upstream;
@@ -16,6 +18,9 @@ void upstream_free(struct upstream *up);
 
 /* Return whether provider is an upstream rather than another kind of provider. */
 bool provider_is_upstream(const struct provider *provider);
+/* Return the "callsPerMinute" of an upstream, and store its borrowed name in *ret_name. Returns 0
+ * if it has no limit, or the provider is not an upstream. */
+uint32_t provider_calls_per_minute(const struct provider *provider, const char **ret_name);
 
 /* What a draining node owes an instance; see upstream/instance/handover.h. */
 enum upstream_handover {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/reference.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog.h"
@@ -16,7 +17,6 @@
 #include "upstream/config/layout.h"
 #include "upstream/config/mask.h"
 #include "upstream/config/rotation.h"
-#include "upstream/config/secret_text.h"
 #include "upstream/core/state.h"
 #include "upstream/document.h"
 #include "upstream/instance/assignment.h"
@@ -562,6 +562,7 @@ void upstream_set_rotate_credentials(struct upstream_set *set)
 	struct upstream_reload *reload = set->reload;
 	int64_t now_us = set->ops.now_us(set->ops.arg);
 	const int64_t deadline_us = now_us + ROTATION_BUDGET_US;
+	bool needs_reload = false;
 	unsigned timeouts = 0;
 	size_t position = 0;
 
@@ -572,7 +573,7 @@ void upstream_set_rotate_credentials(struct upstream_set *set)
 			continue;
 		if (position == reload->n_checked && now_us < deadline_us) {
 			if (timeouts < ROTATION_TIMEOUTS_MAX)
-				rotation_check_files(up->config, now_us / 1000);
+				needs_reload |= rotation_check_files(up->config, now_us / 1000);
 			now_us = set->ops.now_us(set->ops.arg);
 			reload->n_checked++;
 		}
@@ -584,6 +585,8 @@ void upstream_set_rotate_credentials(struct upstream_set *set)
 		reload->round_ticks = 0;
 		reload->n_checked = 0;
 	}
+	if (needs_reload)
+		read_entries_again(set);
 }
 
 json_t *upstream_set_credential_files(const struct upstream_set *set)
@@ -613,7 +616,7 @@ static bool skips_entry_with_secret(const struct upstream_file *file)
 	json_t *unused;
 
 	json_object_foreach (file->skipped, name, unused) {
-		if (secret_text_may_occur(json_object_get(entries, name), "${secret:"))
+		if (reference_occurs(json_object_get(entries, name), REFERENCE_SECRET, NULL))
 			return true;
 	}
 	return false;

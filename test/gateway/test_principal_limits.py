@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import pathlib
 import re
 
 import sse
@@ -129,6 +130,47 @@ def check_stored_bytes(user):
         "principal_state_bytes",
     )
     assert user.call("all__echo", seconds=0.1) == "x"
+
+
+def test_calls_per_minute():
+    """an entry limits each user's calls to its server, once no member would ignore that"""
+    free = {**SERVER, "state": "user", "env": {"LAB": "${LAB}"}}
+    servers = {"a": {**free, "callsPerMinute": 2}, "b": {**free, "callsPerMinute": 1}}
+    with Gateway(a=free, b=free) as lab:
+        lab.settings.update(team.SETTINGS, ERLMCP_STATE_VERSION_MAX="4")
+        (node,) = lab.serve("a", "b").nodes
+        proposal = pathlib.Path(lab.directory, "proposal.json")
+        proposal.write_text(json.dumps({"mcpServers": servers}), encoding="utf-8")
+        refusal = node.admin("apply", "--servers", str(proposal), code=1).output
+        assert '"callsPerMinute" needs state version 5' in refusal
+        node.stop()
+        del lab.settings["ERLMCP_STATE_VERSION_MAX"]
+        node.start()
+        lab.wait_serving()
+        wait_until(
+            lambda: "state version"
+            not in node.admin("apply", "--servers", str(proposal), code=None).output,
+            60,
+            "the limit is applied",
+        )
+
+        alice, bob = team.User(node, "alice"), team.User(node, "bob").initialize()
+        write = alice.prepare("tools/call", name="a_write", arguments={})
+        headers = {"Idempotency-Key": "once"} | alice.headers_for(write)
+        assert "result" in sse.last_message(alice.send("POST", write, headers=headers))
+        assert "result" in alice.request("tools/list")
+        assert alice.call("a_echo") == "x"
+        until_limited(lambda: alice.post("tools/call", name="a_echo"), "principal_server_rate")
+        resent = alice.send("POST", write, headers=headers | {"Erlmcp-Attempt": "again"})
+        assert "result" in sse.last_message(resent)
+        assert alice.call("b_echo") == "x"
+        assert bob.call("b_write") == "x"
+        error = bob.request("tools/call", name="b_write")["error"]
+        assert "The call did not run" in error["message"]
+        assert f"in {error['data']['retryAfterMs']} ms" in error["message"]
+        assert 0 < error["data"]["retryAfterMs"] <= 60000
+        wait_until(lambda: refusals(bob, "principal_server_rate") == 2, 30, "both are counted")
+        assert not lab.log.grep("configuration changed; restarting")
 
 
 def test_each_limit_affects_only_its_user():

@@ -202,7 +202,7 @@ def test_secret_instead_of_a_path(tmp_path):
         wait_token(node, NEW)
 
         printed = set_secret(node, "misplaced", "confidential-" * 50, code=3)
-        assert '"tokenFile" has a secret in it, and names no file' in printed
+        assert "cannot read ${secret:misplaced}" in printed
         printed += edit(node, lambda all_: all_.update(other=entries["token"]), code=1)
         for command in "status", "upstreams", "upstreams --json", "doctor", "calls --admin":
             printed += node.admin(*command.split(), code=None).text

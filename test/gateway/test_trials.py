@@ -209,7 +209,7 @@ def test_missing_sandbox_path():
         lab.nodes[2].settings["HOME"] = "/absent"
         entry = server("get", command="/usr/bin/python3", sandbox={"read": ["~/share"]})
         lab.serve()
-        expected = f'"a": a path in "sandbox" is missing: /absent/share (on {lab.nodes[2].name})'
+        expected = f'"a": a path in "sandbox" is missing: ~/share (on {lab.nodes[2].name})'
         # A member that stalls is left out of a check.
         wait_until(lambda: expected in apply(lab, {"a": entry}, "--dry-run"), WAIT_TIMEOUT_S)
         failing = shell("exit 1", sandbox={"write": ["/absent/a", "/absent/b"]})
@@ -221,7 +221,7 @@ def test_missing_sandbox_path():
         def findings(node):
             return node.admin("doctor", "--json", code=None).stdout
 
-        wait_until(lambda: "is missing: /absent/share" in findings(lab.nodes[2]), WAIT_TIMEOUT_S)
+        wait_until(lambda: "is missing: ~/share" in findings(lab.nodes[2]), WAIT_TIMEOUT_S)
         assert "a path in" not in findings(lab.nodes[0])
 
 

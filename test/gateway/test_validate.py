@@ -403,9 +403,9 @@ def test_variable_with_a_secret_instead_of_a_path():
         write(lab, "servers.json", json.dumps({"mcpServers": servers}))
         problems = problems_of(lab, LAB_WIKI="hush-Tn6BZr8Kq2Lm", LAB_DIRECTORY="/run/not-yet")
         assert [text for text in problems if "hush" in text] == []
-        refused = {text.split(":")[0] for text in problems if "has a secret in it" in text}
-        assert refused == set(servers) - {"late"}
-        assert any("/run/not-yet/token" in text for text in problems)
+        for name, entry in servers.items():
+            written = list(entry.values())[1]
+            assert [text for text in problems if text.startswith(name) and written in text], name
 
 
 def test_previous_examples():

@@ -433,29 +433,35 @@ def test_desktop_file(tmp_path):
     for name in "server.py", "run", "token", ".env":
         (tmp_path / name).write_text("A=b")
 
-    def servers(base, workspace):
+    def servers(base, workspace, **default):
         return {
             "own": {
+                **default,
                 "command": "python3",
                 "args": [f"{base}server.py", "run", f"--root={base}notes/", "a/b"],
                 "env": {
                     "KEY": "literal",
                     "TOKEN": f"${{file:{base}token}}",
                     "AT": workspace + "/${HOME}",
+                    "NESTED": "${DATA_DIR:-" + workspace + "/data}",
                 },
-                "envFile": f"{base}.env",
+                "envFile": f"${{VALUES:-{base}.env}}",
                 "sandbox": {"write": [f"{base}out"]},
             },
             "memory": {
                 "command": "npx",
                 "args": ["-y", "@modelcontextprotocol/server-memory@1.0.0"],
+                "state": "cluster",
             },
+            "latest": {"command": "npx", "args": ["-y", "example"], "sandbox": False, **default},
+            "remote": {"url": "https://mcp.example.com/mcp"},
         }
 
     (tmp_path / "mcp.json").write_text(json.dumps({"servers": servers("", "${workspaceFolder}")}))
     warnings = init(tmp_path, "team", "--config", "mcp.json", "localhost").stderr
     copy = json.loads((tmp_path / "team/localhost/servers.json").read_text())
-    assert copy["servers"] == servers(f"{tmp_path}/", str(tmp_path))
+    assert copy["servers"] == servers(f"{tmp_path}/", str(tmp_path), state="user")
+    assert "example has no exact version" in warnings
     assert f"does not grant {tmp_path}/notes" in warnings
     assert "set MEMORY_FILE_PATH" in warnings
     assert 'if "run" means the path' in warnings

@@ -134,8 +134,7 @@ def test_filesystem(site):
 
 
 def test_memory(site):
-    data = site.directory("memory")
-    recipe = {"env": {"MEMORY_FILE_PATH": f"{data}/graph.jsonl"}, "sandbox": {"write": [str(data)]}}
+    recipe = {"env": {"MEMORY_FILE_PATH": "~/memory.jsonl"}}
     entities = [{"name": "found", "entityType": "word", "observations": []}]
     check(
         site,

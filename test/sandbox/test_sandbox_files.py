@@ -110,11 +110,56 @@ def test_secret_in_a_write_path():
         assert alice.call("b_run", code=code.replace("new", "newer")) == "ok "
 
 
+def test_whose_home_a_value_means():
+    """~ and ${HOME} are each user's own home, except in paths that the entry grants on the node"""
+    with Gateway() as lab:
+        top, entry = prepare_hostile_server(lab)
+        for name in "shared", "denied":
+            (top / "user" / name).mkdir()
+        (top / "user/server.py").write_bytes((top / "code/hostile_server.py").read_bytes())
+        env = {
+            "NOTES": "~/notes",
+            "LIST": "${HOME}/shared/x:${userHome}/y",
+            "NAMED": "~/of-${user:name}.db",
+            "DENIED": "~/denied",
+        }
+        rewrite(
+            lab,
+            a=entry("--log=${HOME}/log", env=env, sandbox={"read": ["~/shared"]}),
+            installed=entry() | {"args": ["~/server.py"]},
+            open=entry(env=env, sandbox=False),
+        )
+        node = start(lab, (), "a", "installed", "open")
+        code = f"result = '|'.join(os.environ[name] for name in {['HOME', *env]})"
+        homes = set()
+        for name in "alice", "bob":
+            user = team.User(node, name)
+            home, *values = user.call("a_run", code=code).removeprefix("ok ").split("|")
+            homes.add(home)
+            assert values == [
+                f"{home}/notes",
+                f"{top}/user/shared/x:{home}/y",
+                f"{home}/of-{name}.db",
+                f"{home}/denied",
+            ]
+            assert user.call("a_run", code="open(os.environ['NOTES'], 'x')") == "ok "
+            assert (
+                user.call("a_run", code="import sys; result = sys.argv[1]")
+                == f"ok --log={home}/log"
+            )
+        assert len(homes - {f"{top}/user"}) == 2
+        assert user.call("installed_run", code="pass") == "ok "
+        assert user.call("open_run", code="result = os.environ['NOTES']") == f"ok {top}/user/notes"
+        assert lab.log.grep("a: a path in DENIED means the instance's own home")
+        assert not lab.log.grep("a path in NOTES")
+
+
 def memory_recipe(directory):
-    """Return the reference's entry, with the installed server in place of npx."""
+    """Return the guide's entry for one shared graph, with the installed server in place of npx."""
     text = pathlib.Path(TOP, "doc/guides/sandbox.md").read_text("utf-8")
     recipe = re.search(r'```json\n"memory": (.*?)```', text, re.S)[1]
-    entry = json.loads(recipe.replace("/srv/memory", str(directory)))
+    entry = json.loads(recipe.replace("~", str(directory)))
+    entry |= {"state": "cluster", "sandbox": {"write": [str(directory)]}}
     return entry | real_servers.program(entry["args"][1].rpartition("@")[0])
 
 

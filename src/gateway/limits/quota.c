@@ -126,17 +126,13 @@ void quota_table_free(struct quota_table *t)
 
 /* --- Accounts -------------------------------------------------------------------------------- */
 
-struct quota_account *quota_open(struct quota_table *t, const char *principal)
+static struct quota_account *open_account(struct quota_table *t, const char *principal,
+                                          const struct quota_limits *limits)
 {
-	const size_t len = principal == NULL ? 0 : strlen(principal);
-	const struct quota_limits *limits =
-	    principal_is_user(principal, len) ? &t->user : &t->shared;
+	struct queue *bucket = &t->buckets[principal_name_hash(principal) % TABLE_BUCKETS];
+	const size_t len = strlen(principal);
 	struct quota_account *a;
-	struct queue *bucket;
 
-	if (len == 0 || !limits->any)
-		return NULL;
-	bucket = &t->buckets[principal_name_hash(principal) % TABLE_BUCKETS];
 	QUEUE_EACH (struct quota_account, existing, bucket, hash_link) {
 		if (strcmp(existing->principal, principal) == 0)
 			return quota_ref(existing);
@@ -149,6 +145,15 @@ struct quota_account *quota_open(struct quota_table *t, const char *principal)
 	queue_init(&a->idle_link);
 	queue_push(bucket, &a->hash_link);
 	return a;
+}
+
+struct quota_account *quota_open(struct quota_table *t, const char *principal)
+{
+	const size_t len = principal == NULL ? 0 : strlen(principal);
+	const struct quota_limits *limits =
+	    principal_is_user(principal, len) ? &t->user : &t->shared;
+
+	return len == 0 || !limits->any ? NULL : open_account(t, principal, limits);
 }
 
 struct quota_account *quota_ref(struct quota_account *a)
@@ -204,22 +209,42 @@ bool quota_within_connection_reserve(const struct quota_account *a)
 	       a->held[QUOTA_CONNECTIONS] <= limit + larger(limit / 8, CONNECTION_RESERVE_MIN);
 }
 
+/* Take cost_ns from a bucket that holds capacity_ns. Returns as quota_take(). */
+static uint32_t take(int64_t *full_at_ns, int64_t cost_ns, int64_t capacity_ns, int64_t now_us)
+{
+	const int64_t now_ns = now_us * 1000;
+	const int64_t next_ns = (*full_at_ns > now_ns ? *full_at_ns : now_ns) + cost_ns;
+	const int64_t wait_ns = next_ns - now_ns - capacity_ns;
+
+	if (wait_ns > 0)
+		return (uint32_t)((wait_ns + NS_PER_MS - 1) / NS_PER_MS);
+	*full_at_ns = next_ns;
+	return 0;
+}
+
 uint32_t quota_take(struct quota_account *a, enum quota_bucket bucket, uint32_t tokens,
                     int64_t now_us)
 {
-	const int64_t now_ns = now_us * 1000;
-	int64_t full_at_ns;
-	int64_t wait_ns;
-
 	if (a == NULL || a->limits->token_ns[bucket] == 0)
 		return 0;
-	full_at_ns = (a->full_at_ns[bucket] > now_ns ? a->full_at_ns[bucket] : now_ns) +
-	             a->limits->token_ns[bucket] * tokens;
-	wait_ns = full_at_ns - now_ns - a->limits->capacity_ns[bucket];
-	if (wait_ns > 0)
-		return (uint32_t)((wait_ns + NS_PER_MS - 1) / NS_PER_MS);
-	a->full_at_ns[bucket] = full_at_ns;
-	return 0;
+	return take(&a->full_at_ns[bucket], a->limits->token_ns[bucket] * tokens,
+	            a->limits->capacity_ns[bucket], now_us);
+}
+
+/* The pair has an account of its own, whose name is no principal's. */
+uint32_t quota_take_for_server(struct quota_table *t, const char *principal, const char *server,
+                               uint32_t per_minute, int64_t now_us)
+{
+	const int64_t minute_ns = (int64_t)60000 * NS_PER_MS;
+	char *name =
+	    xasprintf("\n%zu:%s%s", strlen(server), server, principal == NULL ? "" : principal);
+	struct quota_account *a = open_account(t, name, &t->shared);
+	const uint32_t retry_ms =
+	    take(&a->full_at_ns[QUOTA_BUCKET_WORK], minute_ns / per_minute, minute_ns, now_us);
+
+	quota_unref(a);
+	free(name);
+	return retry_ms;
 }
 
 void quota_refund(struct quota_account *a, enum quota_bucket bucket)

@@ -79,6 +79,10 @@ bool quota_within_connection_reserve(const struct quota_account *a);
  * milliseconds until it has enough. tokens must be 1, or at most 1000 for QUOTA_BUCKET_UPLOAD. */
 uint32_t quota_take(struct quota_account *a, enum quota_bucket bucket, uint32_t tokens,
                     int64_t now_us);
+/* Like quota_take(), for one call to the named server, which allows each principal per_minute calls
+ * in a minute, also all at once. per_minute is at least 1, and principal may be NULL. */
+uint32_t quota_take_for_server(struct quota_table *t, const char *principal, const char *server,
+                               uint32_t per_minute, int64_t now_us);
 /* Return one token that quota_take() has taken. */
 void quota_refund(struct quota_account *a, enum quota_bucket bucket);
 

@@ -57,6 +57,7 @@
 #include "lib/base/peer_table.h"
 #include "lib/base/printable.h"
 #include "upstream/check.h"
+#include "upstream/config/layout.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/document.h"
 #include "upstream/reload.h"
@@ -684,6 +685,27 @@ static bool check_literal_secrets(struct change *change)
 	            json_string_value(json_array_get(places, 0)));
 }
 
+/* A member of 0.11.0 would ignore the limit, and describe the entry differently to the others. The
+ * first revision may precede the cluster's state version. */
+static bool check_new_keys(struct change *change)
+{
+	const char *name;
+	json_t *entry;
+
+	if (change->base == 0 || frontend_state_version(change->gw->frontend) >= STATE_VERSION_0_12)
+		return true;
+	json_object_foreach (upstream_config_entries(change->proposed[REVISION_SERVERS]), name,
+	                     entry) {
+		if (json_is_integer(json_object_get(entry, "callsPerMinute")))
+			return fail(change, CHANGE_REJECTED,
+			            "upstream \"%.128s\": \"callsPerMinute\" needs state version "
+			            "5; upgrade "
+			            "every member, and remove ERLMCP_STATE_VERSION_MAX",
+			            name);
+	}
+	return true;
+}
+
 static bool check_exposure(struct change *change)
 {
 	json_t *servers = change->proposed[REVISION_SERVERS];
@@ -1107,7 +1129,8 @@ static void advance_checks(struct change *change)
 	bool has_finished;
 
 	if (change->local.state == CHECK_MISSING &&
-	    (!check_sizes(change) || !check_commas(change) || !check_exposure(change)))
+	    (!check_sizes(change) || !check_commas(change) || !check_new_keys(change) ||
+	     !check_exposure(change)))
 		return;
 	advance_local_check(change);
 	has_finished =

@@ -6,10 +6,12 @@
 #include "gateway/frontend/frontend.h"
 #include "gateway/limits/quota.h"
 #include "gateway/transport/attempt.h"
+#include "gateway/transport/methods.h"
 #include "gateway/transport/post.h"
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "mcp/jsonrpc.h"
+#include "upstream/provider.h"
 
 static bool reject(struct mcp_request *request, enum principal_limit limit, uint32_t retry_ms)
 {
@@ -162,6 +164,28 @@ static bool admit_late_call(struct mcp_request *request)
 	       reject_unless_resent(request, PRINCIPAL_LIMIT_CALLS, 0);
 }
 
+/* This comes last, so that a call that another limit rejects costs nothing here. */
+static bool admit_server_rate(struct mcp_request *request)
+{
+	const char *server = NULL;
+	const uint32_t per_minute =
+	    request->entry == NULL ? 0
+	                           : provider_calls_per_minute(request->entry->provider, &server);
+	uint32_t retry_ms;
+
+	if (per_minute == 0 || request->limit.has_charged_server || has_exceeded_limit(request))
+		return true;
+	if ((request->method->flags & METHOD_RECORDED) == 0 ||
+	    is_control_message(request, &request->message))
+		return true;
+	request->limit.has_charged_server = true;
+	retry_ms =
+	    quota_take_for_server(request->gateway->quotas, request->caller->principal, server,
+	                          per_minute, frontend_now_us(request->gateway->frontend));
+	return retry_ms == 0 ||
+	       reject_unless_resent(request, PRINCIPAL_LIMIT_SERVER_RATE, retry_ms);
+}
+
 static bool admit_open_request(struct mcp_request *request, bool control)
 {
 	if (control || request->sink != NULL)
@@ -178,7 +202,8 @@ bool limit_admit_request(struct mcp_request *request)
 	if (has_exceeded_limit(request) && !may_join_journal(request))
 		return reject(request, exceeded.limit, exceeded.retry_ms);
 	if (request->limit.admitted)
-		return has_exceeded_limit(request) || admit_late_call(request);
+		return has_exceeded_limit(request) ||
+		       (admit_late_call(request) && admit_server_rate(request));
 	request->limit.admitted = true;
 	/* A subrequest inherits the limit that its parent exceeds, but pays for its own lookup. */
 	if (has_exceeded_limit(request) &&
@@ -186,7 +211,7 @@ bool limit_admit_request(struct mcp_request *request)
 		return false;
 	control = has_control_message(request);
 	return admit_open_request(request, control) && admit_rate(request, control) &&
-	       admit_message(request, control);
+	       admit_message(request, control) && admit_server_rate(request);
 }
 
 void limit_split_batch(struct mcp_request *request)

@@ -265,7 +265,8 @@ struct mcp_request {
 		struct quota_account *account; /* holds a reference; NULL if there are no limits */
 		enum quota_bucket bucket;      /* from which a token was taken */
 		bool holds_connection;
-		bool admitted; /* PHASE_LIMIT has run */
+		bool has_charged_server; /* for its "callsPerMinute" */
+		bool admitted;           /* PHASE_LIMIT has run */
 		/* A limit that rejects it at dispatch, unless it joins an earlier attempt. */
 		struct limit_rejection exceeded;
 	} limit;

@@ -88,6 +88,9 @@ static void add_principal_limits(const struct node *n, struct limit_list *l)
 	add_limit(l, principal_limit_name(PRINCIPAL_LIMIT_PROCESSES), NAN,
 	          processes > 0 ? processes : (n->config->upstream_processes_max + 1) >> 1,
 	          n->http_stats.limited[PRINCIPAL_LIMIT_PROCESSES]);
+	add_limit(l, principal_limit_name(PRINCIPAL_LIMIT_SERVER_RATE), NAN,
+	          0, /* each has its own */
+	          n->http_stats.limited[PRINCIPAL_LIMIT_SERVER_RATE]);
 }
 
 static void add_table_limits(struct tables *tables, struct limit_list *l)

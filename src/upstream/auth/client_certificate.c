@@ -1,6 +1,5 @@
 #include "upstream/auth/client_certificate.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -56,26 +55,21 @@ static const char *replace_pem(char **pem, const char *text)
 	return NULL;
 }
 
-bool client_certificate_load(const char *cert_file, const char *key_file, char **pem, char *error,
-                             size_t cap)
+const char *client_certificate_load(const char *cert_file, const char *key_file, char **pem,
+                                    bool *ret_key_failed)
 {
 	const char *cause = NULL;
-	bool key_failed = false;
 	AUTO_BUF text = buf_with_limit(PEM_BYTES_MAX);
 
 	if (regular_file_read(cert_file, &text, &cause) == ST_OK &&
 	    strcmp(cert_file, key_file) != 0) {
 		buf_u8(&text, '\n');
-		key_failed = regular_file_read(key_file, &text, &cause) != ST_OK;
+		*ret_key_failed = regular_file_read(key_file, &text, &cause) != ST_OK;
 	}
 	if (buf_status(&text) == ST_LIMIT)
 		cause = "the certificate and its key exceed 256 KiB";
 	if (cause == NULL)
 		cause = buf_text(&text) == NULL ? status_text(buf_status(&text))
 		                                : replace_pem(pem, buf_text(&text));
-	if (cause != NULL)
-		(void)snprintf(error, cap, "\"%s\": %.300s: %s",
-		               key_failed ? "clientKeyFile" : "clientCertFile",
-		               key_failed ? key_file : cert_file, cause);
-	return cause == NULL;
+	return cause;
 }

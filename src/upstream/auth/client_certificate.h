@@ -2,14 +2,13 @@
 #ifndef UPSTREAM_AUTH_CLIENT_CERTIFICATE_H
 #define UPSTREAM_AUTH_CLIENT_CERTIFICATE_H
 
-#include <stddef.h>
-
 /* Read a PEM certificate chain and its unencrypted key, which may be the same file. If they differ
  * from *pem, which may be NULL, replace that heap string with their concatenation.
  *
- * Returns false and keeps *pem if a file cannot be read, the key does not match or the certificate
- * is not currently valid. The cause is then in error, which has cap bytes. */
-bool client_certificate_load(const char *cert_file, const char *key_file, char **pem, char *error,
-                             size_t cap);
+ * Returns NULL. If a file cannot be read, the key does not match or the certificate is not
+ * currently valid, it keeps *pem and returns the static cause. *ret_key_failed is set to true if
+ * that concerns key_file. */
+const char *client_certificate_load(const char *cert_file, const char *key_file, char **pem,
+                                    bool *ret_key_failed);
 
 #endif

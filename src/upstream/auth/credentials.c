@@ -44,6 +44,13 @@ struct credentials {
 	char certificate_error[CREDENTIALS_REASON_MAX];
 };
 
+static const char *as_written(const struct credentials *credentials, const char *path)
+{
+	const char *written = json_string_value(json_object_get(credentials->config.written, path));
+
+	return written != NULL ? written : path;
+}
+
 /* --- Token file ------------------------------------------------------------------------------ */
 
 /* An invalid token leaves the previous one in use. */
@@ -103,8 +110,8 @@ static void poll_token_file(struct credentials *credentials, int64_t now_ms)
 	if (buf_status(&text) == ST_LIMIT)
 		cause = "the token exceeds 64 KiB";
 	if (cause != NULL)
-		(void)snprintf(credentials->error, sizeof credentials->error, "%s: %s", path,
-		               cause);
+		(void)snprintf(credentials->error, sizeof credentials->error, "%s: %s",
+		               as_written(credentials, path), cause);
 }
 
 const char *credentials_check_token_file(struct credentials *credentials, int64_t now_ms)
@@ -124,10 +131,18 @@ const char *credentials_check_certificate(struct credentials *credentials, int64
 	if (config->cert_file == NULL)
 		return NULL;
 	if (now_ms - credentials->certificate_polled_ms >= CREDENTIALS_POLL_MS) {
+		bool key_failed = false;
+		const char *cause = client_certificate_load(config->cert_file, config->key_file,
+		                                            &credentials->client_pem, &key_failed);
+
 		credentials->certificate_polled_ms = now_ms;
-		(void)client_certificate_load(
-		    config->cert_file, config->key_file, &credentials->client_pem,
-		    credentials->certificate_error, sizeof credentials->certificate_error);
+		if (cause != NULL)
+			(void)snprintf(credentials->certificate_error,
+			               sizeof credentials->certificate_error, "\"%s\": %.300s: %s",
+			               key_failed ? "clientKeyFile" : "clientCertFile",
+			               as_written(credentials, key_failed ? config->key_file
+			                                                  : config->cert_file),
+			               cause);
 	}
 	return credentials->client_pem == NULL ? credentials->certificate_error : NULL;
 }
@@ -338,6 +353,7 @@ void credentials_unref(struct credentials *credentials)
 	json_decref(credentials->config.oauth);
 	free(credentials->config.cert_file);
 	free(credentials->config.key_file);
+	json_decref(credentials->config.written);
 	free(credentials->client_pem);
 	buf_close(&credentials->token);
 	free(credentials);

@@ -39,6 +39,7 @@ struct credentials_config {
 	json_t *oauth;
 	char *cert_file; /* path of the TLS client certificate */
 	char *key_file;  /* path of its key; set if cert_file is */
+	json_t *written; /* {PATH: TEXT}: what errors quote for a path that had references; owned */
 };
 
 /* What this node knows of the upstream's authorization server since the entry last changed. The

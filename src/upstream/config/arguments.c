@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "lib/base/text.h"
+#include "lib/base/reference.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
@@ -56,17 +56,16 @@ static bool has_sandboxed_server(const struct upstream_file *file)
 	return false;
 }
 
-/* As in ${API_TOKEN}, ${input:api-key} and ${secret:NAME}. written may be NULL. */
-static bool refers_to_credential(const char *written)
+/* As with ${API_TOKEN}, ${input:api-key} and ${secret:NAME}. written may be NULL. */
+static bool has_substituted_credential(const char *written, const char *expanded)
 {
-	for (const char *at = written; at != NULL && (at = strstr(at, "${")) != NULL;) {
-		const char *name = at + strlen("${");
-		const char *fallback = strstr(name, ":-");
+	REFERENCE_EACH (reference, written) {
+		const size_t len = (size_t)(reference.close + 1 - reference.start);
 
-		at = name + strcspn(name, "}");
-		if (text_starts_with(name, "secret:") ||
-		    secret_text_names_credential(
-		        name, (size_t)((fallback != NULL && fallback < at ? fallback : at) - name)))
+		if (memmem(expanded, strlen(expanded), reference.start, len) != NULL)
+			continue; /* it is left to the program */
+		if (reference.kind == REFERENCE_SECRET ||
+		    secret_text_names_credential(reference.name, strlen(reference.name)))
 			return true;
 	}
 	return false;
@@ -78,9 +77,8 @@ static enum secret_evidence judge_argument(const struct upstream_config *config,
 	const char *written =
 	    json_string_value(json_array_get(json_object_get(config->entry, "args"), index - 1));
 	const char *expanded = config->argv[index];
-	const bool has_value = expanded[0] != '\0' && strstr(expanded, "${") == NULL;
 
-	if (has_value && refers_to_credential(written))
+	if (expanded[0] != '\0' && has_substituted_credential(written, expanded))
 		return SECRET_RECOGNIZED;
 	return secret_text_judge(config->argv[index - 1], expanded);
 }

@@ -29,6 +29,7 @@ void upstream_config_free(struct upstream_config *config)
 	free(config->name);
 	json_decref(config->entry);
 	json_decref(config->input_defaults);
+	json_decref(config->written);
 	json_decref(config->secrets);
 	json_decref(config->personal_secrets);
 	json_decref(config->files.credentials);
@@ -102,6 +103,7 @@ void upstream_config_read_plain_settings(struct upstream_config *config)
 	config->read_only = json_object_get(entry, "readOnly");
 	config->ignores_hints = json_is_false(json_object_get(entry, "trustHints"));
 	config->startup_wait_s = wait == NULL ? STARTUP_WAIT_DEFAULT_S : json_number_value(wait);
+	config->calls_per_minute = (uint32_t)json_get_int(entry, "callsPerMinute");
 	config->skips_install = json_is_false(json_object_get(entry, "install"));
 	config->has_own_cwd = json_object_get(entry, "cwd") != NULL;
 	config->written_env = json_object_get(entry, "env");
@@ -119,7 +121,7 @@ void upstream_config_swap_entries(struct upstream_config *one, struct upstream_c
 	upstream_config_read_plain_settings(other);
 }
 
-static json_t *without_display_texts(json_t *entry)
+static json_t *without_live_settings(json_t *entry)
 {
 	json_t *copy = json_copy(entry);
 
@@ -127,6 +129,7 @@ static json_t *without_display_texts(json_t *entry)
 	(void)json_object_del(copy, "description");
 	(void)json_object_del(copy, "instructions");
 	(void)json_object_del(copy, "secrets");
+	(void)json_object_del(copy, "callsPerMinute");
 	/* Instances keep the digests of their lists only if the upstream has pins at all. */
 	if (json_object_get(copy, "pins") != NULL)
 		(void)json_object_set_new(copy, "pins", json_true());
@@ -136,8 +139,8 @@ static json_t *without_display_texts(json_t *entry)
 bool upstream_config_runs_alike(const struct upstream_config *one,
                                 const struct upstream_config *other)
 {
-	json_auto_t *first = without_display_texts(one->entry);
-	json_auto_t *second = without_display_texts(other->entry);
+	json_auto_t *first = without_live_settings(one->entry);
+	json_auto_t *second = without_live_settings(other->entry);
 
 	return json_equal(first, second) == 1 && strcmp(one->prefix, other->prefix) == 0 &&
 	       json_equal(one->input_defaults, other->input_defaults) == 1;

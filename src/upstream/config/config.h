@@ -45,6 +45,7 @@ struct rotation {
 	json_t *times_ms;    /* of the latest rotations, oldest first */
 	json_t *rejected;    /* the latest contents that made the entry invalid */
 	int64_t retry_ms;    /* until when a 401 causes no check */
+	int64_t restart_ms;  /* when to follow an envFile that has other names; 0 if none has */
 	bool has_warned;     /* about a file that is still empty or unreadable */
 	unsigned timeouts;   /* files that did not respond to the last check */
 	unsigned changes;    /* enum rotation_change bits that instances have yet to follow */
@@ -58,6 +59,7 @@ struct upstream_config {
 	char *name;              /* key in the configuration file */
 	json_t *entry;           /* its value, normalized; only upstream/config looks up its keys */
 	json_t *input_defaults;  /* see variables_input_defaults() */
+	json_t *written;         /* {EXPANDED: WRITTEN} or NULL; see variables_as_written() */
 	char *prefix;            /* prepended to tool and prompt names */
 	json_t *secrets;         /* see secrets_add() */
 	int64_t timeout_ms;      /* limit for each call and for startup */
@@ -85,6 +87,7 @@ struct upstream_config {
 	const json_t *read_only;     /* patterns of the tools that are declared read-only */
 	bool ignores_hints;          /* "trustHints" is false */
 	double startup_wait_s;       /* how long requests wait for the first lists; may be 0 */
+	uint32_t calls_per_minute;   /* of each principal on this node, or 0 for no limit */
 	bool skips_install;          /* "install" is false: no package is installed for all users */
 	bool has_own_cwd;            /* "cwd" is in the entry, and not just implied by a project */
 	json_t *written_env;         /* "env" by name, before variables are substituted */
@@ -110,7 +113,8 @@ struct upstream_config {
 	size_t n_own_variables; /* in env, before those of config/registries.h */
 	char *cwd;              /* working directory, or NULL to inherit the node's */
 	json_t *sandbox; /* optional arrays "read", "write" and "network"; NULL if not sandboxed */
-	uint64_t memory_max;    /* per-process limit in bytes, or 0 for no limit */
+	bool names_own_home; /* a value was expanded to SANDBOX_OWN_HOME; see config/home_paths.h */
+	uint64_t memory_max; /* per-process limit in bytes, or 0 for no limit */
 	uint32_t processes_max; /* running processes on this node */
 
 	/* For HTTP. */

@@ -18,6 +18,7 @@
 #include "upstream/config/file.h"
 #include "upstream/config/findings.h"
 #include "upstream/config/forward_headers.h"
+#include "upstream/config/home_paths.h"
 #include "upstream/config/http.h"
 #include "upstream/config/keys.h"
 #include "upstream/config/layout.h"
@@ -376,6 +377,7 @@ static void read_settings(struct upstream_config *config, struct error_list *err
 	read_timeout(config, errors);
 	read_process_limits(config, errors);
 	upstream_read_sandbox_config(config, errors);
+	home_paths_resolve(config);
 	upstream_read_policy_config(config, errors);
 	if (errors->n == 0 && registries_inherit(config, reason) != ST_OK)
 		upstream_config_add_missing(errors, "command", reason);
@@ -389,6 +391,15 @@ bool upstream_config_is_disabled(const json_t *entry)
 	       json_is_false(json_object_get(entry, "active"));
 }
 
+/* Zed lists the settings of its extensions among the servers. Only Zed knows their commands. */
+static bool is_editor_extension(const json_t *entry)
+{
+	if (json_object_get(entry, "command") != NULL || upstream_config_url(entry) != NULL)
+		return false;
+	return json_is_str(json_object_get(entry, "source"), "extension") ||
+	       json_is_object(json_object_get(entry, "settings"));
+}
+
 static void read_entry(struct upstream_config *config, struct error_list *errors)
 {
 	const char *excluder = upstream_config_find_excluder(config->file->json, config->name);
@@ -400,6 +411,15 @@ static void read_entry(struct upstream_config *config, struct error_list *errors
 	}
 	if (excluder != NULL) {
 		error_set(&exclusion, ST_REFUSED, "excluded by top-level key \"%s\"", excluder);
+		error_add_copy(errors, NULL, &exclusion);
+		return;
+	}
+	if (is_editor_extension(config->entry)) {
+		upstream_config_warn(config, UPSTREAM_LOG_WARNING, NULL,
+		                     "add its \"command\" or \"url\"",
+		                     "ignoring this entry, which is for an extension of Zed");
+		error_set(&exclusion, ST_REFUSED,
+		          "it is an extension of Zed, without a \"command\"");
 		error_add_copy(errors, NULL, &exclusion);
 		return;
 	}

@@ -17,6 +17,7 @@ enum key_type {
 	KEY_DENY_LIST,
 	KEY_ENTRY_FILTER, /* an allow list for prompts or resources */
 	KEY_SECONDS,
+	KEY_RATE,
 	KEY_INSTRUCTIONS,
 	KEY_DISPLAY, /* for the account page; other programs' keys may resemble it */
 	KEY_FOREIGN, /* a client's setting that is neither a typo nor a restriction */

@@ -8,6 +8,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/array.h"
 #include "lib/base/json_text.h"
+#include "lib/base/reference.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/arguments.h"
@@ -210,7 +211,7 @@ static bool awaits_secrets(const struct upstream_file *file, const char *name)
 	const json_t *entry = json_object_get(upstream_config_entries(file->json), name);
 
 	return file->set->options.shared_secrets == NULL &&
-	       secret_text_may_occur(entry, "${secret:");
+	       reference_occurs(entry, REFERENCE_SECRET, NULL);
 }
 
 static bool has_untrusted_file(const struct upstream_config *config)

@@ -12,6 +12,7 @@
 #include "lib/base/array.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
+#include "lib/base/text.h"
 #include "lib/os/path_io.h"
 #include "lib/os/service_paths.h"
 #include "upstream/config/config.h"
@@ -50,6 +51,21 @@ static bool is_listed(const struct upstream_config *config, const char *key, con
 	return is_covered(json_object_get(config->sandbox, key), path);
 }
 
+bool grants_overlap(const struct upstream_config *config, const char *path)
+{
+	static const char *const keys[] = {"read", "write"};
+	const json_t *grant;
+	size_t i;
+
+	for (size_t k = 0; k < ARRAY_LEN(keys); k++) {
+		json_array_foreach (json_object_get(config->sandbox, keys[k]), i, grant) {
+			if (is_within(json_string_value(grant), path, strlen(path)))
+				return true;
+		}
+	}
+	return is_listed(config, "read", path) || is_listed(config, "write", path);
+}
+
 /* Compares only the text, because this also runs on the event loop. */
 static bool is_protected(const struct upstream_config *config, const char *path)
 {
@@ -81,6 +97,16 @@ static bool needs_grant(const char *path, bool is_whole_argument)
 	       !(is_within(path, "/etc", strlen("/etc")) && (st.st_mode & S_IROTH) != 0);
 }
 
+/* Return a part of an argument for a message, or the whole as it was written if it had references.
+ */
+static const char *quote_part(const struct upstream_config *config, const char *argument,
+                              const char *part)
+{
+	const char *written = variables_as_written(config, argument);
+
+	return written != argument ? written : part;
+}
+
 static void check_working_directory(const struct upstream_config *config)
 {
 	char *real;
@@ -107,14 +133,16 @@ static void check_memory_server(const struct upstream_config *config)
 	if (json_object_get(config->user_templates, "MEMORY_FILE_PATH") != NULL)
 		return;
 	for (size_t i = 0; config->env[i] != NULL; i++) {
-		if (strncmp(config->env[i], variable, strlen(variable)) == 0 &&
-		    is_listed(config, "write", config->env[i] + strlen(variable)))
+		const char *text = config->env[i];
+
+		if (!text_starts_with(text, variable))
+			continue;
+		if (text_starts_with(text + strlen(variable), SANDBOX_OWN_HOME) ||
+		    is_listed(config, "write", text + strlen(variable)))
 			return;
 	}
-	upstream_config_warn(
-	    config, UPSTREAM_LOG_WARNING, "env",
-	    "set MEMORY_FILE_PATH in \"env\", and add its directory to sandbox.write",
-	    "the sandbox grants no lasting place for its graph");
+	upstream_config_warn(config, UPSTREAM_LOG_WARNING, "env", SANDBOX_MEMORY_ADVICE,
+	                     "the sandbox grants no lasting place for its graph");
 }
 
 void grants_check_arguments(const struct upstream_config *config)
@@ -141,7 +169,7 @@ void grants_check_arguments(const struct upstream_config *config)
 			        ? SANDBOX_PROTECTED_ADVICE
 			        : "add it to \"read\" or \"write\" in \"sandbox\"",
 			    "the sandbox does not grant %.*s, which is in \"args\"",
-			    QUOTED_PATH_MAX, path);
+			    QUOTED_PATH_MAX, quote_part(config, argument, path));
 	}
 }
 
@@ -195,6 +223,7 @@ static void list_unusable(const struct upstream_config *config, struct buf *ret)
 
 			if (obstacle == NULL)
 				continue;
+			path = variables_as_written(config, path);
 			if (obstacle == previous)
 				buf_printf(ret, ", %s", path);
 			else
@@ -205,30 +234,30 @@ static void list_unusable(const struct upstream_config *config, struct buf *ret)
 	}
 }
 
-/* The arguments of a container refer to its own network and files, or to those of the engine. */
-static bool runs_container(const struct upstream_config *config)
+bool grants_runs_container(const struct upstream_config *config)
 {
 	return fnmatch("?(*/)@(docker|podman)", config->argv[0], FNM_EXTMATCH) == 0;
 }
 
-static void add_if_hidden(const char *key, const char *path, struct buf *ret)
+static void add_if_hidden(const struct upstream_config *config, const char *key, const char *path,
+                          struct buf *ret)
 {
 	const char *obstacle = path == NULL ? NULL : service_paths_find_obstacle(path);
 
 	if (obstacle != NULL)
 		buf_printf(ret, "%sa path in \"%s\" is %s: %s", ret->len == 0 ? "" : "; ", key,
-		           obstacle, path);
+		           obstacle, variables_as_written(config, path));
 }
 
 /* A server's program and directory are granted implicitly. */
 static void list_hidden_programs(const struct upstream_config *config, struct buf *ret)
 {
-	for (size_t i = 0; config->argv[i] != NULL && !runs_container(config); i++) {
+	for (size_t i = 0; config->argv[i] != NULL && !grants_runs_container(config); i++) {
 		if (!is_listed(config, "read", config->argv[i]) &&
 		    !is_listed(config, "write", config->argv[i]))
-			add_if_hidden(i == 0 ? "command" : "args", config->argv[i], ret);
+			add_if_hidden(config, i == 0 ? "command" : "args", config->argv[i], ret);
 	}
-	add_if_hidden("cwd", config->cwd, ret);
+	add_if_hidden(config, "cwd", config->cwd, ret);
 }
 
 json_t *grants_describe_unusable(const struct upstream_config *config)
@@ -407,7 +436,7 @@ void grants_check_services(const struct upstream_config *config)
 
 	if (config->sandbox == NULL)
 		return;
-	if (runs_container(config)) {
+	if (grants_runs_container(config)) {
 		if (rules == NULL && json_object_get(config->sandbox, "write") == NULL)
 			upstream_config_warn(
 			    config, UPSTREAM_LOG_WARNING, "command",

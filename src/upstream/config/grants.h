@@ -20,6 +20,12 @@ void grants_check_arguments(const struct upstream_config *config);
  * resolved. */
 void grants_check_services(const struct upstream_config *config);
 
+/* Return whether path is in "read" or "write", or is a directory above one of those. No I/O. */
+bool grants_overlap(const struct upstream_config *config, const char *path);
+/* Return whether the command is a container engine. Its arguments refer to the container's own
+ * network and files, or to those of the engine. */
+bool grants_runs_container(const struct upstream_config *config);
+
 /* Add the paths that config may write to the object writers, as {PATH: UPSTREAM}. */
 void grants_index_writers(const struct upstream_config *config, json_t *writers);
 /* Warn if the users of one of these writers, which may be config itself, could redirect the working

@@ -3,12 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/reference.h"
 #include "upstream/config/entry_keys.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/secret_text.h"
 #include "upstream/config/variables.h"
-
-#define INPUT_REFERENCE "${input:"
 
 static struct edit get_member(struct edit object, const char *name)
 {
@@ -33,13 +32,14 @@ static bool replaces_credentials(const char *name, struct edit value)
 	const bool is_rewritten = json_equal(value.before, value.after) != 1;
 	char *before = secret_text_without_credentials(name, json_string_value(value.before));
 	char *after = secret_text_without_credentials(name, json_string_value(value.after));
+	json_auto_t *rest = json_string_nocheck(after);
 	const bool keeps_the_rest = before != NULL && after != NULL && strcmp(before, after) == 0 &&
-	                            strstr(after, INPUT_REFERENCE) == NULL;
+	                            !reference_occurs(rest, REFERENCE_INPUT, NULL);
 
 	free(before);
 	free(after);
 	/* A new reference would take the input's masked default to another place. */
-	if (is_rewritten && secret_text_may_occur(value.after, INPUT_REFERENCE))
+	if (is_rewritten && reference_occurs(value.after, REFERENCE_INPUT, NULL))
 		return false;
 	return keeps_the_rest;
 }
@@ -65,7 +65,7 @@ static bool replaces_credentials_in_arguments(const struct edit *documents, stru
 static bool is_harmless(const struct edit *documents, enum key_edit allowed, const char *name,
                         struct edit value)
 {
-	const bool uses_input = secret_text_may_occur(value.after, INPUT_REFERENCE);
+	const bool uses_input = reference_occurs(value.after, REFERENCE_INPUT, NULL);
 
 	if (is_unchanged(documents, value))
 		return true;

@@ -293,7 +293,7 @@ static void read_path(struct upstream_config *config, const char *key, char **re
 	char *path = NULL;
 	json_auto_t *absolute = NULL;
 
-	variables_expand_file_path(config, key, &path, errors);
+	variables_expand_member(config, key, &path, errors);
 	if (path == NULL)
 		return;
 	absolute = upstream_absolute_path(config->file, path);
@@ -362,8 +362,9 @@ void upstream_read_http_config(struct upstream_config *config, struct error_list
 	auth->check_reload = upstream_check_reload;
 	auth->set = config->file->set;
 	read_headers(config, &auth->headers, errors);
-	variables_expand_file_path(config, "tokenFile", &auth->token_file, errors);
+	variables_expand_member(config, "tokenFile", &auth->token_file, errors);
 	read_client_certificate(config, errors);
+	auth->written = json_incref(config->written);
 	read_oauth(config, json_object_get(entry, "oauth"), errors);
 	has_known_urls = !error_list_concerns(errors, find_url_key(entry)) &&
 	                 (auth->oauth == NULL || json_opt_str(auth->oauth, "tokenUrl") != NULL);

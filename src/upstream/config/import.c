@@ -9,6 +9,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/printable.h"
+#include "lib/base/reference.h"
 #include "lib/base/text.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/literals.h"
@@ -25,7 +26,7 @@ struct origin {
 
 static bool is_relative(const char *path)
 {
-	return path != NULL && path[0] != '\0' && strchr("/~$", path[0]) == NULL;
+	return path != NULL && path[0] != '\0' && strchr("/~$}", path[0]) == NULL;
 }
 
 static bool exists_in(const char *dir, const char *name)
@@ -36,6 +37,16 @@ static bool exists_in(const char *dir, const char *name)
 	       access(path, F_OK) == 0;
 }
 
+/* Return where a path starts if its first references fall back on their defaults. */
+static const char *skip_to_default(const char *path)
+{
+	struct reference reference;
+
+	while (reference_at(path, &reference) && reference.fallback != NULL)
+		path = reference.fallback;
+	return path;
+}
+
 /* If value is a string with a relative path at offset, insert dir there. */
 static void anchor_path(json_t *value, size_t offset, const char *dir)
 {
@@ -43,9 +54,12 @@ static void anchor_path(json_t *value, size_t offset, const char *dir)
 	AUTO_BUF result = buf_with_limit(SIZE_MAX);
 	const char *path;
 
-	if (text == NULL || !is_relative(text + offset))
+	if (text == NULL)
 		return;
-	path = text + offset;
+	path = skip_to_default(text + offset);
+	offset = (size_t)(path - text);
+	if (!is_relative(path))
+		return;
 	if (text_starts_with(path, "./"))
 		path += 2;
 	buf_printf(&result, "%.*s%s/%s", (int)offset, text, dir, path);
@@ -56,47 +70,28 @@ static void anchor_references(json_t *value, const char *workspace)
 {
 	AUTO_BUF result = buf_with_limit(SIZE_MAX);
 	const char *rest = json_string_value(value);
-	const char *start;
+	struct reference reference;
 
-	while ((start = strstr(rest, "${")) != NULL && strchr(start, '}') != NULL) {
-		const char *end = strchr(start, '}');
-		const char *replacement;
-		char name[64];
+	while (reference_find(rest, &reference)) {
+		const bool is_variable =
+		    reference.kind == REFERENCE_PLAIN || reference.kind == REFERENCE_ENV;
+		const bool is_user_file =
+		    reference.kind == REFERENCE_USER && text_starts_with(reference.name, "file:");
+		const char *known = variables_workspace_value(workspace, reference.name);
+		const char *inside = reference.name_start + (is_user_file ? strlen("file:") : 0);
 
-		(void)snprintf(name, sizeof name, "%.*s", (int)(end - start - 2), start + 2);
-		replacement = variables_workspace_value(workspace, name);
-		if (replacement != NULL) {
-			buf_printf(&result, "%.*s%s", (int)(start - rest), rest, replacement);
-			rest = end + 1;
+		if (is_variable && known != NULL) {
+			buf_printf(&result, "%.*s%s", (int)(reference.start - rest), rest, known);
+			rest = reference.close + 1;
 			continue;
 		}
-		if (text_starts_with(name, "file:") || text_starts_with(name, "user:file:"))
-			end = strstr(start, "file:") + strlen("file:");
-		buf_bytes(&result, rest, (size_t)(end - rest));
-		if (*end != '}' && is_relative(end))
+		buf_bytes(&result, rest, (size_t)(inside - rest));
+		if ((reference.kind == REFERENCE_FILE || is_user_file) && is_relative(inside))
 			buf_printf(&result, "%s/", workspace);
-		rest = end;
+		rest = inside;
 	}
 	buf_printf(&result, "%s", rest);
 	(void)json_string_set_nocheck(value, buf_text(&result));
-}
-
-static void anchor_all_references(json_t *entry, const char *workspace)
-{
-	json_auto_t *values = json_pack("[O]", entry);
-
-	for (size_t i = 0; i < json_array_size(values); i++) {
-		json_t *value = json_array_get(values, i);
-		const char *key;
-		json_t *member;
-
-		if (json_is_string(value))
-			anchor_references(value, workspace);
-		if (json_is_array(value))
-			(void)json_array_extend(values, value);
-		json_object_foreach (value, key, member)
-			(void)json_array_append(values, member);
-	}
 }
 
 static const char *find_base(const struct origin *origin, const char *path)
@@ -117,6 +112,8 @@ static void anchor_if_path(const struct origin *origin, json_t *value)
 
 	if (text != NULL && text[0] == '-' && strchr(text, '=') != NULL)
 		path = strchr(text, '=') + 1;
+	if (text != NULL)
+		path = skip_to_default(path);
 	if (!is_relative(path))
 		return;
 	base = find_base(origin, path);
@@ -162,12 +159,14 @@ static void anchor_command(const struct origin *origin, json_t *entry)
 static void anchor_entry(const struct origin *origin, json_t *entry)
 {
 	const json_t *sandbox = json_object_get(entry, "sandbox");
+	const bool expands = !json_is_false(json_object_get(entry, "expand"));
+	json_auto_t *strings = expands ? reference_find_strings(entry) : NULL;
 	const char *key;
 	json_t *value;
 	size_t i;
 
-	if (!json_is_false(json_object_get(entry, "expand")))
-		anchor_all_references(entry, origin->workspace);
+	json_array_foreach (strings, i, value)
+		anchor_references(value, origin->workspace);
 	json_object_foreach (entry, key, value) {
 		if (fnmatch("*File", key, 0) == 0)
 			anchor_path(value, 0, origin->workspace);
@@ -177,6 +176,16 @@ static void anchor_entry(const struct origin *origin, json_t *entry)
 	json_array_foreach (json_object_get(sandbox, "write"), i, value)
 		anchor_path(value, 0, origin->workspace);
 	anchor_command(origin, entry);
+}
+
+/* On a desktop, a server's process serves one person, and outlasts their conversations. */
+static void set_default_state(json_t *entry)
+{
+	const json_t *state = json_object_get(entry, "state");
+	const json_t *command = json_object_get(entry, "command");
+
+	if (command != NULL && !json_is_null(command) && (state == NULL || json_is_null(state)))
+		(void)json_object_set_new(entry, "state", json_string("user"));
 }
 
 json_t *servers_import(const char *path)
@@ -203,6 +212,7 @@ json_t *servers_import(const char *path)
 	}
 	json_object_foreach (upstream_config_entries(document), name, entry) {
 		anchor_entry(&origin, entry);
+		set_default_state(entry);
 		has_literals = has_literals || literals_occur(entry);
 	}
 	free(origin.workspace);

@@ -5,8 +5,8 @@
 #include "lib/base/json.h"
 
 /* Load the servers file at path, and make its relative paths absolute. Variables that do not depend
- * on the file's location stay unexpanded. Prints warnings to stderr. Returns a new reference, or
- * NULL after printing an error. */
+ * on the file's location stay unexpanded. A stdio server without a "state" gets "user". Prints
+ * warnings to stderr. Returns a new reference, or NULL after printing an error. */
 json_t *servers_import(const char *path);
 
 #endif

@@ -67,6 +67,9 @@ static void check_value(const struct entry_key *key, const json_t *value, struct
 		expected = "an array of name or URI patterns, such as [\"docs*\"]";
 	else if (key->type == KEY_SECONDS && !is_number_between(value, 0, 300))
 		expected = "a number of seconds from 0 to 300";
+	else if (key->type == KEY_RATE &&
+	         !(json_is_integer(value) && is_number_between(value, 1, 1e6)))
+		expected = "an integer from 1 to 1000000, without quotes; remove it for no limit";
 	else if (key->type == KEY_INSTRUCTIONS && !json_is_boolean(value) &&
 	         (!json_is_string(value) || json_string_length(value) > INSTRUCTIONS_MAX))
 		expected = "a string of at most 16 KiB, or false to omit the server's instructions";

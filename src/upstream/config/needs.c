@@ -22,13 +22,13 @@
 #include "upstream/core/options.h"
 #include "upstream/core/state.h"
 
-/* A path may contain the value of a variable. */
 static void add_missing_path(const struct upstream_config *config, const char *key,
                              const char *path, const char *cause, struct error_list *errors)
 {
 	char text[PATH_MAX + UPSTREAM_REASON_MAX];
 
-	(void)snprintf(text, sizeof text, "%.*s: %s", PATH_MAX, path, cause);
+	(void)snprintf(text, sizeof text, "%.*s: %s", PATH_MAX, variables_as_written(config, path),
+	               cause);
 	upstream_redact(config, text, sizeof text);
 	upstream_config_add_missing(errors, key, text);
 }

@@ -6,6 +6,7 @@
 
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
+#include "lib/base/reference.h"
 #include "mcp/headers.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
@@ -52,8 +53,7 @@ static void check_members(json_t *policy, struct error_list *errors)
 static bool expand_value(struct upstream_config *config, const json_t *value, bool is_credential,
                          char **ret, struct error_list *errors)
 {
-	if (json_is_string(value) &&
-	    variables_find_user_reference(json_string_value(value), NULL) != NULL) {
+	if (reference_occurs(value, REFERENCE_USER, NULL)) {
 		error_add(errors, NULL, "\"policy\" cannot use ${user:...}");
 		error_add_fix(errors, "remove it, and read the caller from the request's subject");
 		*ret = xstrdup(VARIABLE_PLACEHOLDER);

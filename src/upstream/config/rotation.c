@@ -36,7 +36,11 @@
 #include "upstream/core/state.h"
 #include "upstream/sandbox/host_network.h"
 
-enum { REJECTION_INTERVAL_MS = 100 };
+enum {
+	REJECTION_INTERVAL_MS = 100,
+	SETTLE_MS = 500,          /* for a job that writes an envFile line by line */
+	RESTART_RETRY_MS = 60000, /* if the rest of the entry could not be read */
+};
 
 bool rotation_has_files(const struct upstream_config *config)
 {
@@ -85,29 +89,44 @@ static json_t *reread_credential(const struct upstream_config *config, const cha
 	return json_incref(previous);
 }
 
-/* Return a copy of previous with the values that the file now has for the same names. */
+static bool has_same_names(json_t *one, const json_t *other)
+{
+	const char *name;
+	json_t *unused;
+
+	json_object_foreach (one, name, unused) {
+		if (json_object_get(other, name) == NULL)
+			return false;
+	}
+	return json_object_size(one) == json_object_size(other);
+}
+
+/* Return a new object with the file's variables, or with the previous ones if it is unusable. An
+ * empty value is what a failed command leaves in TOKEN=$(...), so it replaces no other. */
 static json_t *reread_env_file(const struct upstream_config *config, const char *path,
                                json_t *previous, char *problem)
 {
 	json_auto_t *found = json_object();
-	json_t *variables = json_copy(previous);
+	json_t *variables = json_copy(previous); /* keeps their order */
 	const char *name;
-	json_t *old_value;
+	json_t *value;
 	AUTO_ERROR_LIST errors = {0};
 
 	if (variables_read_env_file(config, path, found, &errors) != ST_OK) {
 		error_list_format(&errors, NULL, problem, UPSTREAM_REASON_MAX);
 		return variables;
 	}
-	json_object_foreach (previous, name, old_value) {
-		json_t *value = json_object_get(found, name);
-
-		if (json_string_length(value) > 0)
-			(void)json_object_set_nocheck(variables, name, value);
-		else if (json_string_length(old_value) > 0)
-			(void)snprintf(problem, UPSTREAM_REASON_MAX,
-			               "a variable in %.512s is now missing or empty", path);
+	json_object_foreach (found, name, value) {
+		if (json_string_length(value) == 0 &&
+		    json_string_length(json_object_get(previous, name)) > 0) {
+			(void)snprintf(problem, UPSTREAM_REASON_MAX, "%.64s in %.512s is now empty",
+			               name, variables_as_written(config, path));
+			return variables;
+		}
 	}
+	if (!has_same_names(found, previous))
+		(void)json_object_clear(variables);
+	(void)json_object_update(variables, found);
 	return variables;
 }
 
@@ -128,7 +147,8 @@ static void revert_untrusted(const struct upstream_config *config, json_t *conte
 		cause = upstream_check_reload(config->file->set, json_string_value(absolute));
 		if (cause == NULL)
 			continue;
-		(void)snprintf(problem, UPSTREAM_REASON_MAX, "%.512s: %s", path, cause);
+		(void)snprintf(problem, UPSTREAM_REASON_MAX, "%.512s: %s",
+		               variables_as_written(config, path), cause);
 		(void)json_object_set_nocheck(contents, path, kept);
 	}
 }
@@ -424,7 +444,32 @@ static bool is_stable(const struct upstream_config *config, const json_t *conten
 	return json_equal(contents, again) == 1;
 }
 
-void rotation_check_files(struct upstream_config *config, int64_t now_ms)
+static bool changes_names(const struct upstream_config *config, const json_t *contents)
+{
+	const char *path;
+	json_t *variables;
+
+	json_object_foreach (config->files.env_files, path, variables) {
+		if (!has_same_names(variables, json_object_get(json_array_get(contents, 1), path)))
+			return true;
+	}
+	return false;
+}
+
+/* A new variable can change what is installed or granted, so the entry starts afresh. */
+static bool request_restart(struct upstream_config *config, int64_t now_ms)
+{
+	if (config->rotation.restart_ms == 0)
+		config->rotation.restart_ms = now_ms + SETTLE_MS;
+	if (now_ms < config->rotation.restart_ms)
+		return false;
+	config->rotation.restart_ms = now_ms + RESTART_RETRY_MS;
+	config->needs_restart = true;
+	upstream_log(config, UPSTREAM_LOG_NOTICE, "\"envFile\" has gained or lost a variable");
+	return true;
+}
+
+bool rotation_check_files(struct upstream_config *config, int64_t now_ms)
 {
 	struct rotation *rotation = &config->rotation;
 	const uint64_t timeouts = path_io_history()->timeouts;
@@ -433,12 +478,15 @@ void rotation_check_files(struct upstream_config *config, int64_t now_ms)
 	json_auto_t *in_use = NULL;
 
 	if (!rotation_has_files(config))
-		return;
+		return false;
 	in_use = json_pack("[O, O]", config->files.credentials, config->files.env_files);
 	on_disk = reread_files(config, problem);
 	rotation->timeouts = (unsigned)(path_io_history()->timeouts - timeouts);
+	if (changes_names(config, on_disk))
+		return request_restart(config, now_ms);
+	rotation->restart_ms = 0;
 	if (json_equal(on_disk, rotation->rejected) == 1)
-		return;
+		return false;
 	json_decref(rotation->rejected);
 	rotation->rejected = NULL;
 	if (json_equal(on_disk, in_use) != 1 && is_stable(config, on_disk)) {
@@ -461,6 +509,7 @@ void rotation_check_files(struct upstream_config *config, int64_t now_ms)
 		             "until the file is corrected",
 		             problem);
 	rotation->has_warned = problem[0] != '\0';
+	return false;
 }
 
 void rotation_check_after_rejection(struct upstream_config *config, int64_t now_ms)
@@ -468,5 +517,5 @@ void rotation_check_after_rejection(struct upstream_config *config, int64_t now_
 	if (now_ms < config->rotation.retry_ms)
 		return;
 	config->rotation.retry_ms = now_ms + REJECTION_INTERVAL_MS;
-	rotation_check_files(config, now_ms);
+	(void)rotation_check_files(config, now_ms); /* an HTTP upstream has no envFile */
 }

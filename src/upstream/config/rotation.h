@@ -26,8 +26,11 @@ enum { ROTATIONS_REDACTED = 16 };
 bool rotation_has_files(const struct upstream_config *config);
 
 /* Read the files, update the credentials in place, and add to config->rotation.changes. A file that
- * is empty, unreadable or invalid keeps its value, with one warning. now_ms is monotonic time. */
-void rotation_check_files(struct upstream_config *config, int64_t now_ms);
+ * is empty, unreadable or invalid keeps its value, with one warning. now_ms is monotonic time.
+ *
+ * If "envFile" has gained or lost a variable, this sets config->needs_restart and returns true. The
+ * caller must then read the entry again. */
+bool rotation_check_files(struct upstream_config *config, int64_t now_ms);
 
 /* Like rotation_check_files(), after the server has responded with 401. Does nothing shortly after
  * another such check that found no change. */

@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/reference.h"
+#include "lib/base/text.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/write_paths.h"
 #include "upstream/config/config.h"
@@ -83,6 +85,16 @@ static void read_network(struct upstream_config *config, const json_t *list,
 	}
 }
 
+bool upstream_config_is_sandboxed(const struct upstream_config *config)
+{
+	const json_t *setting = json_object_get(config->entry, "sandbox");
+
+	if (config->url != NULL)
+		return false;
+	return setting == NULL ? config->file->set->options.sandbox.by_default
+	                       : !json_is_false(setting);
+}
+
 void upstream_read_sandbox_config(struct upstream_config *config, struct error_list *errors)
 {
 	const struct upstream_sandbox_options *options = &config->file->set->options.sandbox;
@@ -91,15 +103,13 @@ void upstream_read_sandbox_config(struct upstream_config *config, struct error_l
 	json_t *list;
 	ERRORS_IN_MEMBER(errors, "sandbox");
 
-	if (json_is_false(setting) ||
-	    (setting == NULL && (config->url != NULL || !options->by_default)))
-		return;
-	if (config->url != NULL) {
+	if (config->url != NULL && setting != NULL && !json_is_false(setting)) {
 		error_add(errors, NULL,
 		          "\"sandbox\" applies only to an upstream with a \"command\"");
 		error_add_fix(errors, "remove it");
-		return;
 	}
+	if (!upstream_config_is_sandboxed(config))
+		return;
 	if (setting != NULL && !json_is_true(setting) && !json_is_object(setting))
 		error_add(errors, NULL,
 		          "\"sandbox\" must be true, false or an object such as "
@@ -184,43 +194,33 @@ static bool protect_references(json_t *paths, struct upstream_config *scratch, c
 {
 	bool ok = true;
 
-	for (; ok && (text = strstr(text, "${")) != NULL; text += 2) {
-		const char *body = text + (strncmp(text, "${user:", 7) == 0 ? 7 : 2);
-		const char *end = variables_find_closing_brace(body);
-		const char *fallback = body == text + 2 ? strstr(body, ":-") : NULL;
+	REFERENCE_EACH_NESTED (reference, text) {
 		json_auto_t *path = NULL;
 
-		if (end == NULL || strncmp(body, "file:", 5) != 0)
-			continue;
-		if (fallback != NULL && fallback < end && fallback >= body + 5)
-			end = fallback;
-		path = json_stringn_nocheck(body + 5, (size_t)(end - body - 5));
-		ok = protect_path(paths, scratch, path);
+		if (reference.kind == REFERENCE_FILE)
+			path = json_string_nocheck(reference.name);
+		else if (reference.kind == REFERENCE_USER &&
+		         text_starts_with(reference.name, "file:"))
+			path = json_stringn_nocheck(
+			    reference.name_start + strlen("file:"),
+			    (size_t)(reference.close - reference.name_start) - strlen("file:"));
+		ok = ok && protect_path(paths, scratch, path);
 	}
 	return ok;
 }
 
 static bool protect_entry(json_t *paths, struct upstream_config *scratch)
 {
-	json_auto_t *pending = json_pack("[O]", scratch->entry);
+	json_auto_t *strings = reference_find_strings(scratch->entry);
 	bool ok = protect_path(paths, scratch, json_object_get(scratch->entry, "envFile")) &&
 	          protect_path(paths, scratch,
 	                       json_object_get(scratch->entry,
 	                                       upstream_client_key_setting(scratch->entry))) &&
 	          protect_path(paths, scratch, json_object_get(scratch->entry, "tokenFile"));
 
-	for (size_t i = 0; ok && i < json_array_size(pending); i++) {
-		json_t *value = json_array_get(pending, i);
-		const char *key;
-		json_t *member;
-
-		if (json_is_string(value))
-			ok = protect_references(paths, scratch, json_string_value(value));
-		else if (json_is_array(value))
-			(void)json_array_extend(pending, value);
-		json_object_foreach (value, key, member)
-			(void)json_array_append(pending, member);
-	}
+	for (size_t i = 0; ok && i < json_array_size(strings); i++)
+		ok = protect_references(paths, scratch,
+		                        json_string_value(json_array_get(strings, i)));
 	return ok;
 }
 
@@ -233,6 +233,7 @@ enum status upstream_find_secret_files(const struct upstream_file *file, json_t 
 
 	json_object_foreach (upstream_config_entries(file->json), name, scratch.entry)
 		ok = ok && protect_entry(paths, &scratch);
+	json_decref(scratch.written);
 	json_decref(scratch.secrets);
 	json_decref(scratch.rotating_secrets);
 	json_decref(scratch.fixed_secrets);

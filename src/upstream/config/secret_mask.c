@@ -21,6 +21,7 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/reference.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/entry_keys.h"
 #include "upstream/config/harmless_edit.h"
@@ -374,12 +375,10 @@ static bool uses_masked_input(const json_t *inputs, const json_t *entry, const j
 	size_t i;
 
 	json_array_foreach (inputs, i, input) {
-		char reference[128];
+		const char *id = json_get_str(input, "id");
 
-		(void)snprintf(reference, sizeof reference, "${input:%s",
-		               json_get_str(input, "id"));
-		if (secret_mask_occurs(input) && secret_text_may_occur(entry, reference) &&
-		    !secret_text_may_occur(except, reference))
+		if (secret_mask_occurs(input) && reference_occurs(entry, REFERENCE_INPUT, id) &&
+		    !reference_occurs(except, REFERENCE_INPUT, id))
 			return true;
 	}
 	return false;

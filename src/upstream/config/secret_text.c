@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/reference.h"
 #include "lib/base/text.h"
 #include "lib/base/url.h"
 #include "telemetry/audit/redact.h"
 #include "upstream/auth/secrets.h"
-#include "upstream/config/variables.h"
 
 /* The lengths from which a word looks randomly generated. */
 enum { WITH_DIGITS_MIN = 8, MIXED_CASE_MIN = 12, UNBROKEN_MIN = 22 };
@@ -83,7 +83,7 @@ bool secret_text_may_occur(const json_t *value, const char *wanted)
 
 bool secret_text_has_only_references(const char *text)
 {
-	const char *end;
+	struct reference reference;
 
 	if (skip_scheme(text)[0] != '$')
 		return text[0] == '\0';
@@ -94,9 +94,8 @@ bool secret_text_has_only_references(const char *text)
 		if (starts_literal_default(at))
 			return false;
 	}
-	while (strncmp(text, "${", 2) == 0 &&
-	       (end = variables_find_closing_brace(text + 2)) != NULL)
-		text = end + 1 + strspn(end + 1, " :,/");
+	while (reference_at(text, &reference))
+		text = reference.close + 1 + strspn(reference.close + 1, " :,/");
 	return text[0] == '\0';
 }
 
@@ -169,7 +168,8 @@ static bool is_user_with_password(const char *word, size_t len)
 	const char *after = word + len;
 	const char *end = after + strcspn(after, "@/" SPACES);
 	const bool has_form = after[0] == ':' && end > after + 1 && end[0] == '@';
-	const bool is_variable = text_starts_with(after, ":${");
+	struct reference reference;
+	const bool is_variable = has_form && reference_at(after + 1, &reference);
 	const bool is_version = text_starts_with(word, "npm:") || text_starts_with(end, "@sha256:");
 
 	return has_form && !is_variable && !is_version;
@@ -220,11 +220,13 @@ static bool starts_with_ordinary_directory(const char *text)
  * the name of a variable, or a path that starts with an ordinary directory. */
 static size_t public_length(const char *text, const char *at)
 {
+	struct reference reference;
+
 	if (text_starts_with(at, "@sha256:"))
 		return strlen("@sha256:") + strspn(at + strlen("@sha256:"), "0123456789abcdef");
 	if (text_starts_with(at, "://"))
 		return strlen("://") + strcspn(at + strlen("://"), "/?#;,$=" SPACES);
-	if (text_starts_with(at, "${"))
+	if (reference_at(at, &reference))
 		return strlen("${") + word_length(at + strlen("${"));
 	if (at == text && starts_with_ordinary_directory(at))
 		return strcspn(at, "?:;,$" SPACES);
@@ -624,15 +626,13 @@ bool secret_text_collect_credentials(json_t **secrets, const char *previous, con
 static void strip_references(struct buf *b, const char *text)
 {
 	while (*text != '\0') {
-		const char *end =
-		    text_starts_with(text, "${") ? variables_find_closing_brace(text + 2) : NULL;
+		struct reference reference;
 
-		if (end != NULL) {
-			const char *fallback = memmem(text, (size_t)(end - text), ":-", 2);
-
-			if (fallback != NULL && starts_literal_default(fallback))
-				buf_bytes(b, fallback + 2, (size_t)(end - fallback - 2));
-			text = end + 1;
+		if (reference_at(text, &reference)) {
+			if (reference.fallback != NULL && reference.fallback[0] != '$')
+				buf_bytes(b, reference.fallback,
+				          (size_t)(reference.close - reference.fallback));
+			text = reference.close + 1;
 		} else if (text[0] == '$' && isupper((unsigned char)text[1])) {
 			text += 1 + strspn(text + 1, UPPERCASE DIGITS "_");
 		} else {
@@ -662,6 +662,14 @@ bool secret_text_collect_value(json_t **secrets, const char *name, const char *v
 	if (strstr(value, "://") != NULL && !secret_text_collect_credentials(secrets, "", value))
 		return false;
 	return secrets_add(secrets, name, value, false);
+}
+
+bool secret_text_is_plain_name(const char *name, const char *value)
+{
+	static const char *const more[] = {"*_@(pat|pw|pin)", NULL};
+
+	return !names_credential(name) && !matches_any(more, name) &&
+	       consists_of(value, LOWERCASE UPPERCASE "-_.") && reads_as_name(value, strlen(value));
 }
 
 /* --- Credentials that can be replaced -------------------------------------------------------- */
@@ -732,9 +740,12 @@ static bool selects_something(const char *value)
 /* Return whether text is one reference to a variable or file, without a default. */
 static bool is_plain_reference(const char *text)
 {
-	return text_starts_with(text, "${") && isalpha((unsigned char)text[2]) &&
-	       strstr(text, ":-") == NULL &&
-	       strcmp(text + 2 + strspn(text + 2, ALPHANUMERIC "_-./:"), "}") == 0;
+	struct reference reference;
+
+	return reference_at(text, &reference) && reference.close[1] == '\0' &&
+	       reference.fallback == NULL && isalpha((unsigned char)text[2]) &&
+	       reference.name_start + strspn(reference.name_start, ALPHANUMERIC "_-./:") ==
+	           reference.close;
 }
 
 /* Programs such as ssh pass their arguments to a shell. */
@@ -745,9 +756,11 @@ static bool is_inert_argument(const char *value)
 
 static bool is_replaceable_value(const char *name, const char *value)
 {
+	struct reference reference;
+
 	if (!secret_text_names_credential(name, strlen(name)))
 		return false;
-	if (strstr(value, "${") != NULL)
+	if (reference_find(value, &reference))
 		return is_plain_reference(skip_scheme(value));
 	return name[0] == '-' ? is_inert_argument(value) : !selects_something(value);
 }
@@ -802,6 +815,7 @@ char *secret_text_without_credentials(const char *name, const char *text)
 	for (const char *at = text; *at != '\0';) {
 		const struct secret_span span = find_replaceable(at);
 		size_t kept = word_length(at) > 0 ? word_length(at) : 1;
+		struct reference reference;
 
 		if (span.start != NULL) {
 			buf_printf(&rest, "%.*s" SECRET_MASK, (int)(span.start - at), at);
@@ -812,8 +826,8 @@ char *secret_text_without_credentials(const char *name, const char *text)
 		 */
 		if (strchr("/$}", at[0]) != NULL)
 			kept = 1 + strcspn(at + 1, "?&;$" SPACES);
-		if (text_starts_with(at, "${") && variables_find_closing_brace(at + 2) != NULL)
-			kept = (size_t)(variables_find_closing_brace(at + 2) - at);
+		if (reference_at(at, &reference))
+			kept = (size_t)(reference.close - at);
 		buf_bytes(&rest, at, kept);
 		at += kept;
 	}

@@ -39,6 +39,9 @@ bool secret_text_has_only_references(const char *text);
 /* Return whether text is a value such as "true" or "debug", which is never a secret. */
 bool secret_text_is_common_setting(const char *text);
 
+/* Return whether a variable's value only names something, as in PROJECT=PLATFORM. */
+bool secret_text_is_plain_name(const char *name, const char *value);
+
 /* Return whether wanted, such as a mask, occurs anywhere in value, which may be NULL. True if it is
  * not UTF-8. */
 bool secret_text_may_occur(const json_t *value, const char *wanted);

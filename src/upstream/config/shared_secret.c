@@ -1,10 +1,7 @@
 #include "upstream/config/shared_secret.h"
 
-#include <stdlib.h>
-#include <string.h>
-
-#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
+#include "lib/base/reference.h"
 #include "upstream/config/layout.h"
 
 static void add_user(json_t *users, const char *secret, const char *upstream)
@@ -17,19 +14,14 @@ static void add_user(json_t *users, const char *secret, const char *upstream)
 
 static void add_references(json_t *users, const char *upstream, const json_t *entry)
 {
-	static const char opening[] = "${secret:";
-	char *text = json_dumps(entry, JSON_COMPACT | JSON_ENCODE_ANY);
+	json_auto_t *secrets = reference_names(entry, REFERENCE_SECRET);
+	const char *secret;
+	json_t *unused;
 
-	for (const char *at = text; at != NULL && (at = strstr(at, opening)) != NULL;) {
-		char *secret;
-
-		at += strlen(opening);
-		secret = xstrndup(at, strcspn(at, ":}"));
+	json_object_foreach (secrets, secret, unused) {
 		if (shared_secret_is_valid_name(secret))
 			add_user(users, secret, upstream);
-		free(secret);
 	}
-	free(text);
 }
 
 json_t *shared_secret_find_users(json_t *document)

@@ -11,6 +11,7 @@
 #include "upstream/config/findings.h"
 #include "upstream/config/nodejs_proxy.h"
 #include "upstream/config/secret_text.h"
+#include "upstream/config/unexpanded.h"
 #include "upstream/config/user_values.h"
 #include "upstream/config/variables.h"
 
@@ -40,8 +41,8 @@ static void read_arguments(struct upstream_config *config, struct error_list *er
 	for (size_t i = 0; i < json_array_size(args); i++) {
 		ERRORS_IN_ELEMENT(errors, i);
 
-		variables_expand(config, json_array_get(args, i), "args", &config->argv[i + 1],
-		                 errors);
+		variables_expand_argument(config, json_array_get(args, i), &config->argv[i + 1],
+		                          errors);
 	}
 }
 
@@ -58,7 +59,7 @@ static void read_env_value(struct upstream_config *config, const char *name, con
 			user_values_add(config, name, value, errors);
 		return;
 	}
-	variables_expand_credential(config, value, name, &text, errors);
+	variables_expand_for_server(config, value, name, &text, errors);
 	upstream_config_require(errors, secret_text_collect_value(&config->secrets, name, text));
 	(void)json_object_set_new(all, name, json_string_nocheck(text));
 	free(text);
@@ -92,8 +93,12 @@ static void add_env_file(struct upstream_config *config, const char *path, json_
 		(void)json_object_set_nocheck(config->files.env_files, path, variables);
 	}
 	json_object_foreach (variables, name, value) {
-		upstream_config_require(
-		    errors, secrets_add(&config->secrets, name, json_string_value(value), true));
+		const char *text = json_string_value(value);
+		const bool may_be_secret = !secret_text_is_plain_name(name, text);
+
+		upstream_config_require(errors,
+		                        secrets_add(&config->secrets, name, text, may_be_secret));
+		unexpanded_check_env_file(config, name, text);
 		(void)json_object_set_nocheck(all, name, value);
 	}
 }
@@ -128,7 +133,7 @@ static void read_env(struct upstream_config *config, struct error_list *errors)
 		(void)json_object_set_new(all, *name, json_string_nocheck(getenv(*name)));
 	}
 	if (json_get_str(config->entry, "envFile")[0] != '\0' &&
-	    variables_expand_file_path(config, "envFile", &path, errors))
+	    variables_expand_member(config, "envFile", &path, errors))
 		add_env_file(config, path, all, errors);
 	read_env_object(config, all, errors);
 	nodejs_proxy_enable(all);

@@ -37,6 +37,8 @@
 #include "auth/identity/signer.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
+#include "lib/base/reference.h"
+#include "lib/base/text.h"
 #include "lib/base/user_name.h"
 #include "lib/os/path_io.h"
 #include "mcp/headers.h"
@@ -51,9 +53,6 @@
 #include "upstream/core/options.h"
 
 enum { PERSONAL_SECRETS_MAX = 4096 };
-
-static const char name_reference[] = "${user:name}";
-static const char file_reference[] = "${user:file:";
 
 enum part_kind {
 	PART_LITERAL,
@@ -97,48 +96,56 @@ static size_t count_parts(const json_t *parts, enum part_kind kind)
 
 /* --- Configuration --------------------------------------------------------------------------- */
 
-bool user_values_has_reference(const struct upstream_config *config, const json_t *value)
+/* Find the first ${user:...} in text, which may be NULL, that is not inside another reference. */
+static bool find_user_reference(const char *text, struct reference *ret)
 {
-	return json_is_string(value) && !json_is_false(json_object_get(config->entry, "expand")) &&
-	       variables_find_user_reference(json_string_value(value), NULL) != NULL;
+	REFERENCE_EACH (reference, text) {
+		*ret = reference;
+		if (reference.kind == REFERENCE_USER)
+			return true;
+	}
+	return false;
 }
 
-/* Return the expansion of len bytes of text as a new JSON string. */
-static json_t *expand_part(struct upstream_config *config, const char *text, size_t len,
-                           struct error_list *errors)
+bool user_values_has_reference(const struct upstream_config *config, const json_t *value)
 {
-	json_t *part = json_stringn_nocheck(text, len);
-	char *expanded;
+	struct reference reference;
 
-	variables_expand_credential(config, part, "a per-user value", &expanded, errors);
-	(void)json_string_set_nocheck(part, expanded);
-	free(expanded);
+	return !json_is_false(json_object_get(config->entry, "expand")) &&
+	       find_user_reference(json_string_value(value), &reference);
+}
+
+/* Return a new part for ${user:file:DIRECTORY}. */
+static json_t *parse_file_reference(struct upstream_config *config,
+                                    const struct reference *reference, struct error_list *errors)
+{
+	const char *start = reference->name_start + strlen("file:");
+	json_auto_t *written = json_stringn_nocheck(start, (size_t)(reference->close - start));
+	json_t *part;
+	char *dir;
+
+	variables_expand_credential(config, written, "a per-user value", &dir, errors);
+	part = new_reference(PART_FILE, dir);
+	free(dir);
 	return part;
 }
 
-/* Convert the reference in the len bytes at text to a new part. */
-static json_t *parse_reference(struct upstream_config *config, const char *text, size_t len,
+/* Convert a ${user:...} to a new part. */
+static json_t *parse_reference(struct upstream_config *config, const struct reference *reference,
                                struct error_list *errors)
 {
-	const size_t prefix = sizeof file_reference - 1;
+	const char *name = reference->name;
 	char secret[33] = "token";
-	json_auto_t *dir = NULL;
 	int end = 0;
 
-	if (len == sizeof name_reference - 1 && memcmp(text, name_reference, len) == 0)
+	if (strcmp(name, "name") == 0)
 		return new_reference(PART_NAME, "");
-	if (len == strlen(USER_JWT_REFERENCE) && memcmp(text, USER_JWT_REFERENCE, len) == 0)
+	if (strcmp(name, "jwt") == 0)
 		return new_reference(PART_JWT, "");
-	(void)sscanf(text, "${user:secret%n:%32[A-Za-z0-9_-]%n", &end, secret, &end);
-	if ((size_t)end == len - 1) {
-		if (!config->needs_secret)
-			config->wanted_secrets = json_pack("{s:{}}", "fields");
-		config->needs_secret = true;
-		(void)json_object_set_new(json_object_get(config->wanted_secrets, "fields"), secret,
-		                          json_object());
-		return new_reference(PART_SECRET, secret);
-	}
-	if (len <= prefix + 1 || memcmp(text, file_reference, prefix) != 0) {
+	if (text_starts_with(name, "file:") && name[strlen("file:")] != '\0')
+		return parse_file_reference(config, reference, errors);
+	(void)sscanf(name, "secret%n:%32[A-Za-z0-9_-]%n", &end, secret, &end);
+	if (end == 0 || name[end] != '\0') {
 		error_add(
 		    errors, NULL,
 		    "a per-user variable must be ${user:name}, ${user:jwt}, "
@@ -146,8 +153,25 @@ static json_t *parse_reference(struct upstream_config *config, const char *text,
 		    "letters, digits, - or _");
 		return json_string(VARIABLE_PLACEHOLDER);
 	}
-	dir = expand_part(config, text + prefix, len - prefix - 1, errors);
-	return new_reference(PART_FILE, json_string_value(dir));
+	if (!config->needs_secret)
+		config->wanted_secrets = json_pack("{s:{}}", "fields");
+	config->needs_secret = true;
+	(void)json_object_set_new(json_object_get(config->wanted_secrets, "fields"), secret,
+	                          json_object());
+	return new_reference(PART_SECRET, secret);
+}
+
+/* Return the expansion of len bytes of text as a new part. */
+static json_t *expand_part(struct upstream_config *config, const char *text, size_t len,
+                           struct error_list *errors)
+{
+	json_t *part = json_stringn_nocheck(text, len);
+	char *expanded;
+
+	variables_expand_for_server(config, part, "a per-user value", &expanded, errors);
+	(void)json_string_set_nocheck(part, expanded);
+	free(expanded);
+	return part;
 }
 
 bool user_values_is_signed(const json_t *parts)
@@ -169,17 +193,8 @@ void user_values_write_signed(const json_t *parts, struct bytes_view token, stru
 
 bool user_values_need_signing(json_t *entry)
 {
-	const char *name;
-	json_t *value;
-
-	if (json_is_false(json_object_get(entry, "expand")))
-		return false;
-	json_object_foreach (json_object_get(entry, "headers"), name, value) {
-		if (json_is_string(value) &&
-		    strstr(json_string_value(value), USER_JWT_REFERENCE) != NULL)
-			return true;
-	}
-	return false;
+	return !json_is_false(json_object_get(entry, "expand")) &&
+	       reference_occurs(json_object_get(entry, "headers"), REFERENCE_USER, "jwt");
 }
 
 bool user_values_hide_tokens(const struct upstream_config *config, json_t **secrets)
@@ -225,18 +240,19 @@ void user_values_add(struct upstream_config *config, const char *name, const jso
 		config->user_templates = json_object();
 	(void)json_object_set_new(config->user_templates, name, parts);
 	while (*text != '\0') {
-		size_t len = strlen(text);
-		const char *reference = variables_find_user_reference(text, &len);
-		json_t *part;
+		struct reference reference;
+		const char *end =
+		    find_user_reference(text, &reference) ? reference.start : strchr(text, '\0');
 
-		if (reference == text) {
-			part = parse_reference(config, text, len, errors);
+		if (end == text) {
+			(void)json_array_append_new(parts,
+			                            parse_reference(config, &reference, errors));
+			text = reference.close + 1;
 		} else {
-			len = reference == NULL ? len : (size_t)(reference - text);
-			part = expand_part(config, text, len, errors);
+			(void)json_array_append_new(
+			    parts, expand_part(config, text, (size_t)(end - text), errors));
+			text = end;
 		}
-		(void)json_array_append_new(parts, part);
-		text += len;
 	}
 	if (user_values_is_signed(parts))
 		check_signed_header(config, name, parts, errors);
@@ -256,7 +272,7 @@ static void read_discovery_value(struct upstream_config *config, const char *nam
 		          name);
 		return;
 	}
-	variables_expand_credential(config, value, name, &text, errors);
+	variables_expand_for_server(config, value, name, &text, errors);
 	if (config->url != NULL && !mcp_header_value_is_safe(text))
 		error_add(errors, NULL, "invalid value in \"discovery\" for HTTP header %.200s",
 		          name);

@@ -15,10 +15,6 @@
 
 struct upstream_config;
 
-/* Stands for an identity token. Its header has no fixed value, so user_values_compute() omits it.
- */
-#define USER_JWT_REFERENCE "${user:jwt}"
-
 /* Return whether parts, a member of upstream_config.user_templates, has ${user:jwt}. */
 bool user_values_is_signed(const json_t *parts);
 /* Return whether an entry, which need not be valid, has ${user:jwt} in a header. */

@@ -6,11 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <unistd.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/env_parser.h"
 #include "lib/base/json_text.h"
+#include "lib/base/patterns.h"
+#include "lib/base/reference.h"
 #include "lib/base/text.h"
 #include "lib/os/path_io.h"
 #include "lib/os/text_file.h"
@@ -18,12 +19,27 @@
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/findings.h"
+#include "upstream/config/sandbox.h"
 #include "upstream/config/shared_secret.h"
+#include "upstream/config/unexpanded.h"
 #include "upstream/core/state.h"
+#include "upstream/sandbox/sandbox.h"
 
-enum {
-	REFERENCE_MAX = 512,  /* buffer size for the text between "${" and "}" */
-	REAL_DIGITS_MAX = 17, /* enough to identify any double */
+enum { REAL_DIGITS_MAX = 17 }; /* enough to identify any double */
+
+/* What a value is expanded for. */
+enum use {
+	USE_SETTING,
+	USE_ARGUMENT,
+	USE_CREDENTIAL,
+	USE_FOR_SERVER,
+};
+
+/* The expansion of one value. */
+struct expansion {
+	struct upstream_config *config;
+	enum use use;
+	struct buf *text;
 };
 
 /* OpenSSL, Go and uv read the first two. The last four select the system's trust store. */
@@ -86,6 +102,20 @@ static const char *skip_prefix(const char *text, const char *prefix)
 	return text_starts_with(text, prefix) ? text + strlen(prefix) : NULL;
 }
 
+/* Return the name in "$NAME" or "Bearer $NAME", or NULL. Gemini CLI omits the braces. That form
+ * counts only as a whole value, because elsewhere it is more likely to be part of a shell script or
+ * a password. */
+static const char *find_bare_reference(const char *text)
+{
+	static const char scheme[] = "Bearer "; /* in any case (RFC 9110, 11.1) */
+	const bool has_scheme = strncasecmp(text, scheme, strlen(scheme)) == 0;
+	const char *name = skip_prefix(has_scheme ? text + strlen(scheme) : text, "$");
+
+	if (name == NULL || !(isalpha((unsigned char)name[0]) || name[0] == '_'))
+		return NULL;
+	return name[name_length(name)] == '\0' ? name : NULL;
+}
+
 /* --- Files ----------------------------------------------------------------------------------- */
 
 char *variables_find_workspace(const char *path, bool *ret_is_project)
@@ -123,6 +153,13 @@ json_t *upstream_absolute_path(const struct upstream_file *file, const char *pat
 	return value;
 }
 
+const char *variables_as_written(const struct upstream_config *config, const char *expanded)
+{
+	const char *written = json_opt_str(config->written, expanded);
+
+	return written != NULL ? written : expanded;
+}
+
 /* Append a file of less than VARIABLE_BYTES_MAX bytes to b. Returns as variables_read_file(). */
 static enum status read_file(const struct upstream_config *config, const char *path, struct buf *b,
                              char *reason)
@@ -140,7 +177,8 @@ static enum status read_file(const struct upstream_config *config, const char *p
 	buf_bytes(b, text.base, text.len);
 	if (st == ST_OK)
 		return buf_text(b) == NULL ? ST_NOMEM : ST_OK;
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read %.512s: %s", path,
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read %.512s: %s",
+	               variables_as_written(config, path),
 	               st == ST_LIMIT ? "it must be smaller than 128 KiB" : cause);
 	return st == ST_INVALID ? ST_REFUSED : ST_NOT_FOUND;
 }
@@ -159,12 +197,21 @@ enum status variables_read_env_file(const struct upstream_config *config, const 
 		upstream_config_add_missing(errors, "envFile", reason);
 		return st;
 	}
+	/* A job that rewrites the file leaves it empty for a while. */
+	if (pattern_trimmed_length(parser.rest) == 0) {
+		(void)snprintf(reason, sizeof reason, "%.512s is empty",
+		               variables_as_written(config, path));
+		upstream_config_add_missing(errors, "envFile", reason);
+		error_add_fix(errors, "write its variables, or a comment if it needs none");
+		return ST_NOT_FOUND;
+	}
 	while (env_parser_next(&parser)) {
 		if (parser.problem == NULL)
 			(void)json_object_set_new(env, parser.name, json_string(parser.value));
 		else
 			st = error_add(errors, "envFile", "cannot read line %u of %.512s: %s",
-			               parser.line, path, parser.problem);
+			               parser.line, variables_as_written(config, path),
+			               parser.problem);
 	}
 	return st;
 }
@@ -264,21 +311,13 @@ static json_t *find_input_default(const json_t *file, const char *id)
 
 json_t *variables_input_defaults(const json_t *file, const json_t *entry)
 {
-	static const char opening[] = "${input:";
-	char *text = json_dumps(entry, JSON_COMPACT | JSON_ENCODE_ANY);
-	json_t *defaults = text == NULL ? NULL : json_object();
+	json_auto_t *ids = reference_names(entry, REFERENCE_INPUT);
+	json_t *defaults = entry == NULL ? NULL : json_object();
+	const char *id;
+	json_t *unused;
 
-	for (const char *at = text; defaults != NULL && (at = strstr(at, opening)) != NULL;) {
-		char id[REFERENCE_MAX];
-		char *fallback;
-
-		at += strlen(opening);
-		(void)snprintf(id, sizeof id, "%.*s", (int)strcspn(at, "}"), at);
-		if ((fallback = strstr(id, ":-")) != NULL)
-			*fallback = '\0';
+	json_object_foreach (ids, id, unused)
 		(void)json_object_set(defaults, id, find_input_default(file, id));
-	}
-	free(text);
 	return defaults;
 }
 
@@ -287,7 +326,7 @@ json_t *variables_input_defaults(const json_t *file, const json_t *entry)
 static enum status append_input(struct upstream_config *config, const char *id, struct buf *b,
                                 struct error *error)
 {
-	char name[REFERENCE_MAX + sizeof "INPUT_"];
+	char name[REFERENCE_NAME_SIZE + sizeof "INPUT_"];
 	const char *bare = name + strlen("INPUT_");
 
 	(void)snprintf(name, sizeof name, "INPUT_%s", id);
@@ -308,8 +347,8 @@ enum status variables_read_file(const struct upstream_config *config, const char
 {
 	const enum status st = read_file(config, path, b, reason);
 
-	while (st == ST_OK && b->len > 0 && isspace(b->base[b->len - 1]))
-		b->len--;
+	if (st == ST_OK)
+		b->len = pattern_trimmed_length(buf_text(b));
 	return st == ST_OK && buf_text(b) == NULL ? ST_NOMEM : st;
 }
 
@@ -387,31 +426,32 @@ static enum status append_secret(struct upstream_config *config, json_t **used, 
 	return ST_OK;
 }
 
-/* Append the value of ${reference}. A variable that is not set is an error, although editors
- * substitute an empty string: that would turn the directory "${ROOT}/" into "/". */
-static enum status append_reference(struct upstream_config *config, json_t *files,
-                                    const char *reference, struct buf *b, struct error *error)
+/* Append the placeholder for the instance's own home, and return true, if name may stand for it. */
+static bool append_own_home(const struct expansion *expansion, const char *name)
 {
-	const char *env = skip_prefix(reference, "env:");
-	const char *name = env != NULL ? env : reference;
-	const char *predefined = predefined_value(config, name);
-	json_t **used_secrets =
-	    files == config->files.credentials ? &config->rotating_secrets : &config->fixed_secrets;
+	const bool is_for_server =
+	    expansion->use == USE_ARGUMENT || expansion->use == USE_FOR_SERVER;
+	const bool names_home = strcmp(name, "HOME") == 0 || strcmp(name, "userHome") == 0;
 
-	if (skip_prefix(reference, "user:") != NULL)
-		return error_set(error, ST_INVALID,
-		                 "${user:...} can be used only directly in the values of \"env\" "
-		                 "and \"headers\"");
-	if (skip_prefix(reference, "input:") != NULL)
-		return append_input(config, reference + strlen("input:"), b, error);
-	if (skip_prefix(reference, "file:") != NULL)
-		return append_file(config, files, reference + strlen("file:"), b, error);
-	if (skip_prefix(reference, "secret:") != NULL)
-		return append_secret(config, used_secrets, reference + strlen("secret:"), b, error);
-	if (append_env(config, name, b))
+	if (!is_for_server || !names_home || !upstream_config_is_sandboxed(expansion->config))
+		return false;
+	expansion->config->names_own_home = true;
+	buf_printf(expansion->text, SANDBOX_OWN_HOME);
+	return true;
+}
+
+/* A variable that is not set is an error, although editors substitute an empty string: that would
+ * turn the directory "${ROOT}/" into "/". */
+static enum status append_variable(const struct expansion *expansion, const char *name,
+                                   struct error *error)
+{
+	const char *predefined = predefined_value(expansion->config, name);
+
+	if (append_own_home(expansion, name) ||
+	    append_env(expansion->config, name, expansion->text))
 		return ST_OK;
 	if (predefined != NULL) {
-		buf_printf(b, "%s", predefined);
+		buf_printf(expansion->text, "%s", predefined);
 		return ST_OK;
 	}
 	if (name[0] != '\0' && name[name_length(name)] == '\0') {
@@ -421,10 +461,68 @@ static enum status append_reference(struct upstream_config *config, json_t *file
 		    error,
 		    "set it and restart the node, or use ${secret:NAME}, which needs no restart");
 	} else {
-		error_set(error, ST_NOT_FOUND, "unsupported variable ${%.128s}", reference);
+		error_set(error, ST_NOT_FOUND, "unsupported variable ${%.128s}", name);
 		error_set_fix(error, "use ${NAME} or ${NAME:-default}");
 	}
 	return ST_NOT_FOUND;
+}
+
+/* Return whether a reference in "args" means a variable that the entry defines, rather than one of
+ * the node's, which the entry may also pass on. */
+static bool means_own_variable(const struct upstream_config *config,
+                               const struct reference *reference)
+{
+	const char *name = reference->name;
+	const json_t *own = json_object_get(json_object_get(config->entry, "env"), name);
+	const char *bare;
+	AUTO_BUF literal = buf_with_limit(SIZE_MAX);
+
+	if (reference->kind != REFERENCE_PLAIN || reference->fallback != NULL ||
+	    !append_scalar(&literal, own) || buf_text(&literal) == NULL)
+		return false;
+	if (predefined_value(config, name) != NULL || is_one_of(name, upstream_inherited_variables))
+		return false;
+	if (getenv(name) == NULL)
+		return true;
+	bare = find_bare_reference(buf_text(&literal));
+	if (strcmp(buf_text(&literal), getenv(name)) == 0 ||
+	    (bare != NULL && strcmp(bare, name) == 0))
+		return false;
+	return !reference_occurs(own, REFERENCE_PLAIN, name) &&
+	       !reference_occurs(own, REFERENCE_ENV, name);
+}
+
+static enum status append_reference(const struct expansion *expansion,
+                                    const struct reference *reference, struct error *error)
+{
+	struct upstream_config *config = expansion->config;
+	const bool rotates = expansion->use == USE_CREDENTIAL || expansion->use == USE_FOR_SERVER;
+	struct buf *b = expansion->text;
+
+	switch (reference->kind) {
+	case REFERENCE_USER:
+		return error_set(error, ST_INVALID,
+		                 "${user:...} can be used only directly in the values of \"env\" "
+		                 "and \"headers\"");
+	case REFERENCE_INPUT:
+		return append_input(config, reference->name, b, error);
+	case REFERENCE_FILE:
+		return append_file(config,
+		                   rotates ? config->files.credentials : config->files.settings,
+		                   reference->name, b, error);
+	case REFERENCE_SECRET:
+		return append_secret(config,
+		                     rotates ? &config->rotating_secrets : &config->fixed_secrets,
+		                     reference->name, b, error);
+	case REFERENCE_PLAIN:
+	case REFERENCE_ENV:
+		break;
+	}
+	if (expansion->use != USE_ARGUMENT || !means_own_variable(config, reference))
+		return append_variable(expansion, reference->name, error);
+	unexpanded_check_argument(config, reference);
+	buf_bytes(b, reference->start, (size_t)(reference->close + 1 - reference->start));
+	return ST_OK;
 }
 
 /* Report the error of append_reference(), if any. Returns whether there was none. */
@@ -441,52 +539,22 @@ static bool accept_reference(struct error *error, struct buf *b, struct error_li
 
 /* --- Expansion ------------------------------------------------------------------------------- */
 
-const char *variables_find_closing_brace(const char *text)
-{
-	unsigned depth = 0;
-
-	for (; *text != '\0'; text++) {
-		if (*text == '}' && depth-- == 0)
-			return text;
-		depth += text[0] == '$' && text[1] == '{';
-	}
-	return NULL;
-}
-
-const char *variables_find_user_reference(const char *text, size_t *ret_len)
-{
-	const char *close;
-
-	while ((text = strstr(text, "${")) != NULL &&
-	       (close = variables_find_closing_brace(text + 2)) != NULL) {
-		if (skip_prefix(text, "${user:") != NULL) {
-			if (ret_len != NULL)
-				*ret_len = (size_t)(close + 1 - text);
-			return text;
-		}
-		text = close + 1;
-	}
-	return NULL;
-}
-
 /* A default may contain references itself, so it is scanned in place and only its closing brace is
  * dropped. */
-static bool expand_references(struct upstream_config *config, json_t *files, const char *text,
-                              struct buf *b, struct error_list *errors)
+static bool expand_references(const struct expansion *expansion, const char *text,
+                              struct error_list *errors)
 {
-	char reference[REFERENCE_MAX];
+	struct buf *b = expansion->text;
+	struct reference reference;
 	unsigned open_defaults = 0;
 	bool is_complete = true;
 
 	while (*text != '\0' && buf_status(b) == ST_OK) {
-		const bool opens = text[0] == '$' && text[1] == '{';
-		const char *close = opens ? variables_find_closing_brace(text + 2) : NULL;
 		const size_t before = b->len;
 		AUTO_ERROR error = {0};
 		enum status st;
-		char *fallback;
 
-		if (close == NULL) {
+		if (!reference_at(text, &reference)) {
 			if (*text == '}' && open_defaults > 0)
 				open_defaults--;
 			else
@@ -494,72 +562,72 @@ static bool expand_references(struct upstream_config *config, json_t *files, con
 			text++;
 			continue;
 		}
-		(void)snprintf(reference, sizeof reference, "%.*s", (int)(close - text - 2),
-		               text + 2);
-		fallback = strstr(reference, ":-");
-		if (fallback != NULL)
-			*fallback = '\0';
-		st = append_reference(config, files, reference, b, &error);
+		st = append_reference(expansion, &reference, &error);
 		/* A default does not replace a file in another encoding. */
-		if (fallback != NULL && (st == ST_OK || st == ST_NOT_FOUND) && b->len == before) {
-			text += strlen("${") + strlen(reference) + strlen(":-");
+		if (reference.fallback != NULL && (st == ST_OK || st == ST_NOT_FOUND) &&
+		    b->len == before) {
+			text = reference.fallback;
 			open_defaults++;
 		} else {
 			is_complete &= accept_reference(&error, b, errors);
-			text = close + 1;
+			text = reference.close + 1;
 		}
 	}
 	return is_complete;
 }
 
-/* Return the name in "$NAME" or "Bearer $NAME", or NULL. Gemini CLI omits the braces. That form
- * counts only as a whole value, because elsewhere it is more likely to be part of a shell script or
- * a password. */
-static const char *find_bare_reference(const char *text)
+static bool expand_text(const struct expansion *expansion, const char *text, const char *what,
+                        struct error_list *errors)
 {
-	static const char scheme[] = "Bearer "; /* in any case (RFC 9110, 11.1) */
-	const bool has_scheme = strncasecmp(text, scheme, strlen(scheme)) == 0;
-	const char *name = skip_prefix(has_scheme ? text + strlen(scheme) : text, "$");
-
-	if (name == NULL || !(isalpha((unsigned char)name[0]) || name[0] == '_'))
-		return NULL;
-	return name[name_length(name)] == '\0' ? name : NULL;
-}
-
-static bool expand_text(struct upstream_config *config, json_t *files, const char *text,
-                        const char *what, struct buf *b, struct error_list *errors)
-{
+	struct upstream_config *config = expansion->config;
 	const char *name = find_bare_reference(text);
+	const bool expands = !json_is_false(json_object_get(config->entry, "expand"));
 	AUTO_ERROR error = {0};
 
-	if (name != NULL &&
-	    (getenv(name) != NULL || strpbrk(name, "abcdefghijklmnopqrstuvwxyz") == NULL)) {
-		buf_bytes(b, text, strcspn(text, "$"));
-		(void)append_reference(config, files, name, b, &error);
-		return accept_reference(&error, b, errors);
-	}
 	/* With lowercase letters it may be a password, so it is neither refused nor shown. */
-	if (name != NULL)
-		upstream_config_warn(config, UPSTREAM_LOG_WARNING, NULL,
-		                     "if it is a variable, set it and write ${name}",
-		                     "a value in %.64s looks like $name, but no such variable is "
-		                     "set, so it is passed on literally",
-		                     what);
-	if (skip_prefix(text, "~/") != NULL && append_env(config, "HOME", b))
+	if (expands && name != NULL &&
+	    (getenv(name) != NULL || strpbrk(name, "abcdefghijklmnopqrstuvwxyz") == NULL)) {
+		buf_bytes(expansion->text, text, strcspn(text, "$"));
+		(void)append_variable(expansion, name, &error);
+		return accept_reference(&error, expansion->text, errors);
+	}
+	if (config->name != NULL) /* else only its files are being looked for */
+		unexpanded_check_value(config, text, what);
+	if (!expands) {
+		buf_printf(expansion->text, "%s", text);
+		return true;
+	}
+	if (text_starts_with(text, "~/") &&
+	    (append_own_home(expansion, "HOME") || append_env(config, "HOME", expansion->text)))
 		text++;
-	return expand_references(config, files, text, b, errors);
+	return expand_references(expansion, text, errors);
 }
 
-static bool expand_value(struct upstream_config *config, json_t *files, const json_t *value,
+static void remember_written(struct upstream_config *config, const json_t *value,
+                             const char *expanded)
+{
+	const char *written = json_string_value(value);
+	json_auto_t *absolute = NULL;
+
+	if (written == NULL || strcmp(written, expanded) == 0)
+		return;
+	if (config->written == NULL)
+		config->written = json_object();
+	absolute = upstream_absolute_path(config->file, expanded);
+	(void)json_object_set_new_nocheck(config->written, expanded, json_string_nocheck(written));
+	(void)json_object_set_new_nocheck(config->written, json_string_value(absolute),
+	                                  json_string_nocheck(written));
+}
+
+static bool expand_value(struct upstream_config *config, enum use use, const json_t *value,
                          const char *what, char **ret, struct error_list *errors)
 {
-	const bool expand = !json_is_false(json_object_get(config->entry, "expand"));
-	bool is_complete = true;
 	AUTO_BUF b = buf_with_limit(VARIABLE_BYTES_MAX);
+	const struct expansion expansion = {config, use, &b};
+	bool is_complete = true;
 
-	if (expand && json_is_string(value) && json_string_length(value) < VARIABLE_BYTES_MAX) {
-		is_complete =
-		    expand_text(config, files, json_string_value(value), what, &b, errors);
+	if (json_is_string(value) && json_string_length(value) < VARIABLE_BYTES_MAX) {
+		is_complete = expand_text(&expansion, json_string_value(value), what, errors);
 	} else if (!append_scalar(&b, value)) {
 		error_add(errors, NULL, "expected a string, number or boolean in %.200s", what);
 		buf_printf(&b, VARIABLE_PLACEHOLDER);
@@ -567,6 +635,8 @@ static bool expand_value(struct upstream_config *config, json_t *files, const js
 	}
 	if (buf_text(&b) != NULL) {
 		*ret = xstrdup(buf_text(&b));
+		if (use == USE_SETTING || use == USE_ARGUMENT)
+			remember_written(config, value, *ret);
 		return is_complete;
 	}
 	if (buf_status(&b) == ST_NOMEM)
@@ -580,13 +650,25 @@ static bool expand_value(struct upstream_config *config, json_t *files, const js
 bool variables_expand(struct upstream_config *config, const json_t *value, const char *what,
                       char **ret, struct error_list *errors)
 {
-	return expand_value(config, config->files.settings, value, what, ret, errors);
+	return expand_value(config, USE_SETTING, value, what, ret, errors);
 }
 
 bool variables_expand_credential(struct upstream_config *config, const json_t *value,
                                  const char *what, char **ret, struct error_list *errors)
 {
-	return expand_value(config, config->files.credentials, value, what, ret, errors);
+	return expand_value(config, USE_CREDENTIAL, value, what, ret, errors);
+}
+
+bool variables_expand_argument(struct upstream_config *config, const json_t *value, char **ret,
+                               struct error_list *errors)
+{
+	return expand_value(config, USE_ARGUMENT, value, "args", ret, errors);
+}
+
+bool variables_expand_for_server(struct upstream_config *config, const json_t *value,
+                                 const char *what, char **ret, struct error_list *errors)
+{
+	return expand_value(config, USE_FOR_SERVER, value, what, ret, errors);
 }
 
 bool variables_expand_member(struct upstream_config *config, const char *key, char **ret,
@@ -596,50 +678,4 @@ bool variables_expand_member(struct upstream_config *config, const char *key, ch
 	ERRORS_IN_MEMBER(errors, key);
 
 	return json_is_string(value) && variables_expand(config, value, key, ret, errors);
-}
-
-static void add_for_member(struct error_list *errors, const char *key, const struct error *error)
-{
-	ERRORS_IN_MEMBER(errors, key);
-
-	error_add_copy(errors, NULL, error);
-}
-
-/* Whether the expansion of a member that should name a file has produced a credential instead. */
-static bool is_misplaced_secret(const struct upstream_config *config, const char *written,
-                                const char *path)
-{
-	json_auto_t *absolute = upstream_absolute_path(config->file, path);
-	char *redacted;
-	bool has_secret;
-
-	if (strstr(written, "${secret:") != NULL)
-		return path[0] != '/' || path_io_access(path, F_OK) != 0;
-	/* A file may appear after its node has started. */
-	if (strcmp(written, path) == 0 || secrets_is_path(path))
-		return false;
-	redacted = xstrdup(path);
-	upstream_redact(config, redacted, strlen(path) + 1);
-	has_secret = strcmp(redacted, path) != 0;
-	free(redacted);
-	return has_secret && path_io_access(path, F_OK) != 0 &&
-	       path_io_access(json_string_value(absolute), F_OK) != 0;
-}
-
-bool variables_expand_file_path(struct upstream_config *config, const char *key, char **ret,
-                                struct error_list *errors)
-{
-	AUTO_ERROR error = {0};
-
-	if (!variables_expand_member(config, key, ret, errors))
-		return false;
-	if (!is_misplaced_secret(config, json_get_str(config->entry, key), *ret))
-		return true;
-	free(*ret);
-	*ret = xstrdup(VARIABLE_PLACEHOLDER);
-	error_set(&error, ST_NOT_FOUND, "\"%s\" has a secret in it, and names no file", key);
-	error_set_fix(&error, "give the absolute path of a file, or use the secret in \"headers\" "
-	                      "or \"env\" instead");
-	add_for_member(errors, key, &error);
-	return false;
 }

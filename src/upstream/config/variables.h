@@ -57,24 +57,34 @@ bool variables_expand(struct upstream_config *config, const json_t *value, const
 bool variables_expand_credential(struct upstream_config *config, const json_t *value,
                                  const char *what, char **ret, struct error_list *errors);
 
+/* Like variables_expand(), for an element of "args". A reference to the entry's own "env" is kept,
+ * and in a sandbox, the home is left to config/home_paths.h. */
+bool variables_expand_argument(struct upstream_config *config, const json_t *value, char **ret,
+                               struct error_list *errors);
+
+/* Like variables_expand_credential(), for a variable or header that the server gets. The home is
+ * treated as in an argument. */
+bool variables_expand_for_server(struct upstream_config *config, const json_t *value,
+                                 const char *what, char **ret, struct error_list *errors);
+
 /* Like variables_expand(), for a member of the entry. Unless that is a string, it only returns
  * false, because upstream_check_keys() reports other types. */
 bool variables_expand_member(struct upstream_config *config, const char *key, char **ret,
                              struct error_list *errors);
 
-/* Like variables_expand_member(), for the path of a file with credentials. If a secret was
- * substituted into it, and it is neither an existing file nor clearly a path, it is refused. It is
- * then probably the credential itself, which every error about the file would quote. */
-bool variables_expand_file_path(struct upstream_config *config, const char *key, char **ret,
-                                struct error_list *errors);
+/* Return how a setting or argument was written, given its expansion or the absolute path made of
+ * that. Any other text is returned itself. Messages quote this, because a reference may have put a
+ * secret where it does not belong. */
+const char *variables_as_written(const struct upstream_config *config, const char *expanded);
 
 /* Return a new object with the "default", by ID, of each of the file's "inputs" that the entry
- * refers to. Returns NULL if entry is NULL or not UTF-8. */
+ * refers to. Returns NULL if entry is NULL. */
 json_t *variables_input_defaults(const json_t *file, const json_t *entry);
 
 /* Add the NAME=VALUE lines of a dotenv file to the JSON object env. A relative path starts at the
  * workspace. Returns ST_OK, or adds errors about "envFile" and returns their code: ST_NOT_FOUND if
- * the file cannot be read, ST_INVALID for another encoding and each malformed line, or ST_NOMEM. */
+ * the file is unreadable or empty, ST_INVALID for another encoding and each malformed line, or
+ * ST_NOMEM. */
 enum status variables_read_env_file(const struct upstream_config *config, const char *path,
                                     json_t *env, struct error_list *errors);
 
@@ -83,12 +93,5 @@ enum status variables_read_env_file(const struct upstream_config *config, const 
  * it is not UTF-8 text, or ST_NOMEM. */
 CHECKED enum status variables_read_file(const struct upstream_config *config, const char *path,
                                         struct buf *b, char *reason);
-
-/* Return the "}" that closes the reference whose body starts at text, or NULL. */
-const char *variables_find_closing_brace(const char *text);
-
-/* Return the first ${user:...} in text that is not inside another reference, or NULL. If there is
- * one and ret_len is not NULL, it receives its length. */
-const char *variables_find_user_reference(const char *text, size_t *ret_len);
 
 #endif

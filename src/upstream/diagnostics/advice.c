@@ -62,8 +62,7 @@ static const struct symptom {
      "access to the keys in ~/.ssh; name a key with \"ssh -i KEY\" in GIT_SSH_COMMAND and add it "
      "to sandbox.read, where all users could read it"},
     {"/server-memory/dist/memory.json", true,
-     "writing the graph beside the server's code; set MEMORY_FILE_PATH in \"env\", and add its "
-     "directory to sandbox.write; with several hosts, it must be on shared storage"},
+     "writing the graph beside the server's code; " SANDBOX_MEMORY_ADVICE},
     {"out of pty devices", false, TERMINAL},
     {"create pseudo-terminal", false, TERMINAL},
     {"forkpty(3) failed", false, TERMINAL},

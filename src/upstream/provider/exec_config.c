@@ -6,6 +6,7 @@
 #include "lib/base/alloc.h"
 #include "lib/base/array.h"
 #include "lib/base/json_text.h"
+#include "lib/base/reference.h"
 #include "lib/base/spelling.h"
 #include "mcp/definition.h"
 #include "upstream/provider/exec_internal.h"
@@ -19,13 +20,13 @@ enum {
  * process's environment. */
 static char *format_env_var(const char *name, const char *value)
 {
-	const size_t len = strlen(value);
-	char source_name[128] = "";
+	struct reference reference;
 
-	if (value[0] == '$' && value[1] == '{' && value[len - 1] == '}' &&
-	    len < sizeof source_name) {
-		memcpy(source_name, value + 2, len - 3);
-		value = getenv(source_name);
+	if (reference_at(value, &reference) && reference.close[1] == '\0') {
+		const bool is_plain =
+		    reference.kind == REFERENCE_PLAIN && reference.fallback == NULL;
+
+		value = is_plain ? getenv(reference.name) : NULL;
 		if (value == NULL)
 			value = "";
 	}

@@ -39,6 +39,9 @@ static const struct {
     [PRINCIPAL_LIMIT_STATE_BYTES] = {"principal_state_bytes", 30000,
                                      "too much stored data of this principal "
                                      "(principal_state_bytes_max): delete unused sessions"},
+    [PRINCIPAL_LIMIT_SERVER_RATE] = {"principal_server_rate", 1000,
+                                     "too many calls per minute to this server from this "
+                                     "principal (callsPerMinute)"},
 };
 
 const char *principal_limit_name(enum principal_limit limit)

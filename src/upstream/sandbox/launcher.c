@@ -362,6 +362,22 @@ static void add_home_files(const struct sandbox_policy *policy, const char *home
 	}
 }
 
+/* Call after the grants, so that no file in a home can influence them. */
+static void insert_own_home(char **words, const char *home)
+{
+	for (; *words != NULL; words++) {
+		size_t done = 0;
+
+		for (const char *at; (at = strstr(*words + done, SANDBOX_OWN_HOME)) != NULL;) {
+			const int before = (int)(at - *words);
+
+			*words = launcher_format("%.*s%s%s", before, *words, home,
+			                         at + strlen(SANDBOX_OWN_HOME));
+			done = (size_t)before + strlen(home);
+		}
+	}
+}
+
 [[noreturn]] static void execute(const char *program, char *const *argv, char *const *env,
                                  rlim_t memory)
 {
@@ -424,6 +440,8 @@ static void add_home_files(const struct sandbox_policy *policy, const char *home
 	add_home_files(policy, find_home(policy, &dirs), &env);
 	report_denied_arguments(r, argv + 1);
 	limit_resources(policy, &dirs);
+	insert_own_home(argv + 1, dirs.home);
+	insert_own_home(env.items, dirs.home);
 	execute(program, argv, env.items, policy->memory_max);
 }
 

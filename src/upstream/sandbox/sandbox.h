@@ -26,6 +26,14 @@
 #define SANDBOX_PACKAGE_ADVICE                                                                    \
 	"the installed package is read-only; point the server at a path in sandbox.write, or if " \
 	"the data may be lost, set \"install\": false"
+/* What to do about server-memory, which writes beside its code by default. */
+#define SANDBOX_MEMORY_ADVICE                                                                    \
+	"set MEMORY_FILE_PATH in \"env\" to \"~/memory.jsonl\", which is in the instance's own " \
+	"home"
+
+/* In the command's arguments and variables, the launcher replaces this with the private home, whose
+ * path differs between users and nodes. */
+#define SANDBOX_OWN_HOME "/<own-home>"
 
 /* The entry of SANDBOX_HOMES that holds the installed packages. The sweep skips hidden names. */
 #define SANDBOX_PACKAGES ".packages"

@@ -14,6 +14,7 @@
 #include "lib/os/subprocess.h"
 #include "mcp/client/client.h"
 #include "upstream/config/config.h"
+#include "upstream/config/variables.h"
 #include "upstream/package/package.h"
 #include "upstream/process/cgroup_tree.h"
 #include "upstream/process/confinement.h"
@@ -230,7 +231,7 @@ pid_t transport_stdio_pid(const struct transport *transport)
 static void describe_failed_start(const struct upstream_config *config, const char *cause,
                                   char *reason)
 {
-	char *command = xstrdup(config->argv[0]);
+	char *command = xstrdup(variables_as_written(config, config->argv[0]));
 
 	upstream_redact(config, command, strlen(command) + 1);
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%.512s: %s", command, cause);

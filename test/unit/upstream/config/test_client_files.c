@@ -21,9 +21,15 @@
 static char project[] = "/tmp/erlmcp-project-XXXXXX";
 static struct upstream_set *set;
 
-static void ignore_log(void *arg, enum upstream_log_level level, const char *text)
+static char warnings[4096]; /* of the latest load() */
+
+static void keep_warning(void *arg, enum upstream_log_level level, const char *text)
 {
-	(void)arg, (void)level, (void)text;
+	const size_t len = strlen(warnings);
+
+	(void)arg;
+	if (level == UPSTREAM_LOG_WARNING)
+		(void)snprintf(warnings + len, sizeof warnings - len, "%s\n", text);
 }
 
 /* Write text to a file, with each backtick replaced by a double quote. */
@@ -39,11 +45,12 @@ static void write_file(const char *path, const char *text)
 
 static void load(const char *path, const char *text)
 {
-	const struct upstream_set_ops ops = {.log = ignore_log};
+	const struct upstream_set_ops ops = {.log = keep_warning};
 	char reason[UPSTREAM_REASON_MAX] = "";
 
 	upstream_set_free(set);
 	set = NULL;
+	warnings[0] = '\0';
 	write_file(path, text);
 	if (upstream_set_open(path, &(struct upstream_set_options){0}, &ops, &set, reason) != ST_OK)
 		fail_msg("%s", reason);
@@ -167,6 +174,70 @@ TEST(a_server_never_gets_other_values_than_were_written)
 	assert_skipped("unset", "not set on this node: NO_PAT");
 }
 
+TEST(an_empty_env_file_counts_as_missing)
+{
+	write_file("empty", "\n");
+	write_file("comment", "# none\n");
+	load("mcp.json", "{`mcpServers`: {`a`: {`command`: `x`, `envFile`: `empty`},"
+	                 "`b`: {`command`: `x`, `envFile`: `comment`}}}");
+	assert_int_equal(unlink("empty") | unlink("comment"), 0);
+	assert_skipped("a", "empty is empty");
+	assert_non_null(find("b"));
+}
+
+TEST(an_invisible_space_after_a_token_is_dropped)
+{
+	write_file("token", "caf\u00e0\u00a0\r\n");
+	load("mcp.json", "{`mcpServers`: {`a`: {`command`: `x`, `env`: {`A`: `${file:token}`}}}}");
+	assert_int_equal(unlink("token"), 0);
+	assert_string_equal(env_of(find("a"), "A"), "caf\u00e0");
+}
+
+TEST(an_argument_keeps_a_reference_to_its_own_env)
+{
+	assert_int_equal(setenv("BOTH", "node", 1) | setenv("PASSED", "node", 1), 0);
+	load("mcp.json",
+	     "{`mcpServers`: {`a`: {`command`: `mcp-remote`,"
+	     "`env`: {`OWN`: `1`, `MINE`: `${user:name}`, `BOTH`: `2`, `PASSED`: `${PASSED}`},"
+	     "`args`: [`K:${OWN}`, `${MINE}`, `${BOTH}`, `${env:BOTH}`, `${PASSED}`, "
+	     "`${OWN:-x}`]}}}");
+	assert_args("a", "<mcp-remote><K:${OWN}><${MINE}><${BOTH}><node><node><x>");
+	assert_string_equal(warnings, "");
+}
+
+TEST(text_like_a_reference_is_reported)
+{
+	static const struct {
+		const char *members;
+		bool is_reported;
+	} cases[] = {
+	    {"`env`: {`A`: `pg://app:$DB_HUSH@db`}", true},
+	    {"`env`: {`A`: `$hush`}", true},
+	    {"`env`: {`A`: `${HUSH`}", true},
+	    {"`args`: [`--root=x$KNOWN/docs`]", true},
+	    {"`args`: [`${A}`], `env`: {`A`: `hush`}", true},
+	    {"`env`: {`A`: `${secret:hush}`}, `expand`: false", true},
+	    {"`envFile`: `nested`", true},
+	    {"`env`: {`A`: `k9$Qx#7$Lm2`, `B`: `$2b$12$a`, `C`: `${KNOWN}`}", false},
+	    {"`args`: [`-c`, `exec y $KNOWN/docs`]", false},
+	    {"`args`: [`${KNOWN}`], `expand`: false", false},
+	};
+
+	assert_int_equal(setenv("KNOWN", "1", 1), 0);
+	write_file("nested", "URL=${HUSH}/api");
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		char text[256];
+
+		(void)snprintf(text, sizeof text, "{`mcpServers`: {`a`: {`command`: `x`, %s}}}",
+		               cases[i].members);
+		load("mcp.json", text);
+		assert_int_equal(strstr(warnings, "passed on literally") != NULL,
+		                 cases[i].is_reported);
+		assert_null(strcasestr(warnings, "hush"));
+	}
+	assert_int_equal(unlink("nested"), 0);
+}
+
 TEST(filters_survive_stray_spaces_and_old_line_ends)
 {
 	load("mcp.json",
@@ -188,6 +259,9 @@ TEST(other_layouts_are_understood)
 	     "{`context_servers`: {`extension`: {`source`: `extension`, `settings`: {}},"
 	     "`old`: {`command`: {`path`: `x`, `args`: [`y`], `env`: null}, `settings`: {}},"
 	     "`line`: {`command`: `npx  -y @a/b `}, `path`: {`command`: `/My App/x`}}}");
+	assert_skipped("extension", "extension of Zed");
+	assert_int_equal(skipped_status(json_object_get(set->file->skipped, "extension")),
+	                 ST_REFUSED);
 	assert_args("old", "<x><y>");
 	assert_args("line", "<npx><-y><@a/b>");
 	assert_args("path", "</My App/x>");
@@ -273,6 +347,14 @@ TEST(secrets_are_redacted_from_diagnostics)
 	              "{\"12345678\":12345678,\"isError\":true,\"t\":\"[redacted]!\"}");
 	assert_result("{\"t\":\"12345678\",\"isError\":false}",
 	              "{\"t\":\"12345678\",\"isError\":false}");
+}
+
+TEST(plain_names_in_an_env_file_are_not_redacted)
+{
+	write_file("values", "PROJECT=PLATFORM\nSMTP_PW=sunshine\nOTHER=Zr8Kq2Lm9Xv4");
+	load("mcp.json", "{`servers`: {`a`: {`command`: `x`, `envFile`: `values`}}}");
+	assert_int_equal(unlink("values"), 0);
+	assert_redacted("PLATFORM-12 sunshine Zr8Kq2Lm9Xv4", "PLATFORM-12 [redacted] [redacted]");
 }
 
 TEST(literal_credentials_in_urls_and_arguments_are_redacted)

@@ -199,20 +199,18 @@ TEST(proxy_keeps_its_scheme_host_and_port)
 	unload();
 }
 
-TEST(env_file_changes_only_the_values_that_it_had)
+TEST(env_file_changes_its_values_in_place)
 {
-	assert_int_equal(setenv("TERM", "inherited", 1), 0);
-	load("`command`: `x`, `envFile`: `key`, `env`: {`D`: `entry`}", "A=1\nB=1\nC=1\nD=1");
+	load("`command`: `x`, `envFile`: `key`, `env`: {`D`: `entry`}", "A=1\nB=1\nD=1");
 	rotate("");
-	rotate("D=2");
+	rotate("A=1\nB=1\nD=2");
 	assert_int_equal(config->rotation.changes, ROTATED_FILES); /* restarts nothing */
-	rotate("LD_PRELOAD=2\nTERM=2\nC=\nA=2");
+	rotate("D=2\nB=3\nA=2");
+	rotate("A=4\nB=\nD=2");
 	assert_true(has_variable("A=2"));
-	assert_true(has_variable("B=1"));
-	assert_true(has_variable("C=1"));
+	assert_true(has_variable("B=3"));
 	assert_true(has_variable("D=entry"));
-	assert_true(has_variable("TERM=inherited"));
-	assert_false(has_variable("LD_PRELOAD=2"));
+	assert_false(config->needs_restart);
 	unload();
 }
 
@@ -255,6 +253,32 @@ TEST(unchanged_entry_survives_a_reload_while_its_file_is_empty)
 	upstream_set_retry_files(set);
 	assert_false(upstream_set_find_config_error(set, error));
 	assert_string_equal(credentials_config(config->credentials)->headers, "A: Bearer new\n");
+	unload();
+}
+
+static void check_each_second(unsigned seconds)
+{
+	for (unsigned tick = 0; tick < 10 * seconds; tick++) {
+		now_ms += 100;
+		upstream_set_rotate_credentials(set);
+	}
+}
+
+TEST(env_file_gains_and_loses_variables)
+{
+	load("`command`: `x`, `envFile`: `key`", "A=1\nB=1");
+	set->ops.now_us = now_us;
+	rotate("A=1"); /* it is being written */
+	rotate("A=1\nB=1");
+	check_each_second(10);
+	assert_int_equal(config->rotation.changes, 0);
+	assert_true(has_variable("B=1"));
+	write_file("key", "A=2\nC=1");
+	check_each_second(10);
+	assert_true(has_variable("A=2"));
+	assert_true(has_variable("C=1"));
+	assert_false(has_variable("B=1"));
+	assert_false(config->needs_restart);
 	unload();
 }
 
