@@ -354,6 +354,7 @@ def test_mixed_cluster():
     key_file = write_private(os.path.join(lab.directory, "key"), new_key_line())
     lab.settings["ERLMCP_SECRETS_KEY_FILE"] = key_file
     with lab.serve("notes"):
+        wait_until(lambda: old.wait_status().get("revision"), WAIT_TIMEOUT_S, "the first revision")
         old.admin("apply", "--force", *lab.servers(wiki={**lab.notes, "env": {"KEY": "hush"}}))
         wait_until(lambda: "wiki" in str(show(new, "--servers")), WAIT_TIMEOUT_S, "it has arrived")
         masked = "--servers", lab.save(edited(show(new, "--servers"), "wiki", timeout=9))
