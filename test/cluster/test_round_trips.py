@@ -11,7 +11,9 @@ from mcp_client import SESSIONLESS
 
 RTT_S = 0.25
 # The round trips of a mutating call at the leader and at a follower. A read takes one at either.
-MUTATING = {"2025-11-25": (3, 5), SESSIONLESS: (4, 7)}
+BRIEF = 2, 3
+LONGER = {"2025-11-25": (3, 5), SESSIONLESS: (4, 7)}
+LONGER_MS = 1200
 
 
 class DistantGateway(Gateway):
@@ -33,12 +35,13 @@ def test_user_upstream():
 
         def expect(target, client, node, method, **params):
             """A busy machine only adds time, so the request is repeated until it is fast enough."""
+            tool_s = params.get("arguments", {}).get("ms", 0) / 1000
 
             def meets_target():
                 start = time.monotonic()
                 with client.open(node, client.message(method, **params)) as response:
                     body = response.read()
-                round_trips = (time.monotonic() - start) / RTT_S
+                round_trips = (time.monotonic() - start - tool_s) / RTT_S
                 assert b'"result"' in body and b'"isError":true' not in body, body
                 assert round_trips > 0.9, "no quorum can have confirmed this response"
                 return round_trips < target + 0.8
@@ -49,15 +52,10 @@ def test_user_upstream():
                 f"{client.version} {method} {params} takes {target} round trips at {node}",
             )
 
-        for (node, key), (version, mutating) in itertools.product(keys.items(), MUTATING.items()):
+        for (node, key), (version, longer) in itertools.product(keys.items(), LONGER.items()):
             client = busy.Caller(node, version, key=key)
             expect(1, client, node, "tools/call", name="read", arguments={"tag": "a", "ms": 0})
             expect(1, client, node, "tools/list")
-            expect(
-                mutating[node is not leader],
-                client,
-                node,
-                "tools/call",
-                name="write",
-                arguments={"tag": "a", "ms": 0},
-            )
+            for targets, ms in (BRIEF, 0), (longer, LONGER_MS):
+                target, arguments = targets[node is not leader], {"tag": "a", "ms": ms}
+                expect(target, client, node, "tools/call", name="write", arguments=arguments)
