@@ -33,6 +33,14 @@ def act(browser, page, action, target, **more):
     )
 
 
+def check_looks_unknown(browser, action, target):
+    """Another user's item gets the same answer as one that does not exist."""
+    unknown = target[:-1] + ("1" if target.endswith("0") else "0")
+    for name in (target, unknown):
+        page = act(browser, browser.open("/account"), action, name)
+        assert page.status == 200 and "or was never yours" in page.text
+
+
 def check_page_follows_the_access_rules(lab, alice, bob):
     page = alice.open("/account")
     assert (
@@ -235,7 +243,7 @@ def check_only_own_clients_are_revoked(lab, alice, bob):
         for form in page.forms
         if form["fields"].get("action") == "revoke_client"
     )
-    assert act(bob, bob.open("/account"), "revoke_client", login).status == 404
+    check_looks_unknown(bob, "revoke_client", login)
     assert client.post("tools/list").status == 200
     assert "No client has signed in" in alice.submit(page, "Revoke", having=login).text
     assert client.post("tools/list").status == 401
@@ -244,7 +252,7 @@ def check_only_own_clients_are_revoked(lab, alice, bob):
 def check_only_own_keys_are_revoked(lab, alice, bob):
     spare = team.User(lab.nodes[1], "alice")
     key_id = spare.key.split("_")[1]
-    assert act(bob, bob.open("/account"), "revoke_key", key_id).status == 404
+    check_looks_unknown(bob, "revoke_key", key_id)
     assert spare.post("tools/list").status == 200
     page = alice.submit(alice.open("/account"), "Revoke", having=key_id)
     assert "The key is revoked" in page.text and key_id not in page.text

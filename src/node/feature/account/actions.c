@@ -39,14 +39,16 @@ struct action {
 	const char *name;
 	enum result_claim claim; /* of a success */
 	const char *if_done;
-	const char *if_lost; /* for a user without a session */
+	const char *if_lost;   /* for a user without a session */
+	const char *if_absent; /* replaces if_done if the target might be another user's, or NULL */
 	/* Start the change, which ends with finish_change(). */
 	void (*start)(struct change *change, const struct caller *caller, struct http_text form);
 };
 
 /* How a change that was not made is reported. A removal that finds nothing, such as the second of
- * two clicks, has the code 200, because the user has what they asked for. ST_EXISTS stands for a
- * target that is not the user's. */
+ * two clicks, has the code 200, because the user has what they asked for. So does that of another
+ * user's key or client, which must not show that it exists. ST_EXISTS stands for a server that the
+ * user cannot save a token for. */
 struct failure {
 	enum status st;
 	unsigned code;
@@ -63,7 +65,7 @@ static const struct failure *find_failure(enum status st)
 	    {ST_INVALID, 400, CALL_OUTCOME_INVALID,
 	     "The token was not saved: each field needs one line of ASCII text, with up to 4096 "
 	     "characters in total."},
-	    {ST_NOT_FOUND, 200, CALL_OUTCOME_INVALID, "The item had been removed already."},
+	    {ST_NOT_FOUND, 200, CALL_OUTCOME_INVALID, "The item was gone, or is not the user's."},
 	    {ST_EXISTS, 404, CALL_OUTCOME_INVALID, "Your account has no such item."},
 	    {ST_UNSUPPORTED, 503, CALL_OUTCOME_UNAVAILABLE,
 	     "The token cannot be encrypted. Ask an operator to check the key file."},
@@ -109,6 +111,11 @@ static const struct page_result session_key_revoked = {
                "work. If you have no other key, ask an operator for a new one.",
     .sign_in = "Sign in with another key"};
 
+static const char *describe_success(const struct action *action, const struct failure *failure)
+{
+	return failure != NULL && action->if_absent != NULL ? action->if_absent : action->if_done;
+}
+
 static void send_outcome(const struct change *change, const struct failure *failure)
 {
 	struct page_result result = session_key_revoked;
@@ -120,7 +127,7 @@ static void send_outcome(const struct change *change, const struct failure *fail
 		result = (struct page_result){.status = 200,
 		                              .claim = change->action->claim,
 		                              .upstream = change->target,
-		                              .message = change->action->if_done};
+		                              .message = describe_success(change->action, failure)};
 	result_send(change->gateway->frontend, change->connection, &result, NULL);
 }
 
@@ -203,11 +210,10 @@ static void revoke_key(struct change *change, const struct caller *caller, struc
 	enum status st = auth_find_key(change->gateway, change->target, &key);
 
 	(void)form;
-	if (st == ST_OK && key == NULL)
-		st = ST_NOT_FOUND;
 	if (st == ST_OK &&
-	    !user_names_equal(user_identity_decode(key->identity).user, caller->identity.user))
-		st = ST_EXISTS;
+	    (key == NULL ||
+	     !user_names_equal(user_identity_decode(key->identity).user, caller->identity.user)))
+		st = ST_NOT_FOUND;
 	if (st != ST_OK) {
 		finish_change(change, st);
 		return;
@@ -226,15 +232,16 @@ static const struct action *find_action(struct http_text form)
 	static const struct action actions[] = {
 	    {"save_secret", CLAIM_TOKEN_SAVED,
 	     "Your token is saved, and applies from your next call.", "Your token was not saved.",
-	     save_secret},
+	     NULL, save_secret},
 	    {"delete_secret", CLAIM_NO_TOKEN, "Your token is deleted.",
-	     "This request deleted no token.", delete_secret},
+	     "This request deleted no token.", NULL, delete_secret},
 	    {"disconnect", CLAIM_NOT_CONNECTED, "The account is disconnected.",
-	     "This request disconnected no account.", disconnect},
+	     "This request disconnected no account.", NULL, disconnect},
 	    {"revoke_client", CLAIM_NOTHING, "The client is signed out.",
-	     "This request signed no client out.", revoke_client},
+	     "This request signed no client out.", "The client is signed out, or was never yours.",
+	     revoke_client},
 	    {"revoke_key", CLAIM_NOTHING, "The key is revoked.", "This request revoked no key.",
-	     revoke_key}};
+	     "The key is revoked, or was never yours.", revoke_key}};
 	char name[ACTION_NAME_SIZE];
 
 	if (form_field(form, "action", name, sizeof name) != ST_OK)

@@ -179,8 +179,6 @@ void logins_revoke(struct gateway *gw, const char *user, const char *id, logins_
 
 	if (row != NULL && login_decode(row->value, &login) && strcmp(login.user, user) == 0)
 		submit_change(gw, &request, NULL, done, arg);
-	else if (row != NULL)
-		done(arg, ST_EXISTS, NULL);
 	else
 		done(arg, mirror->lost ? ST_NOMEM : ST_NOT_FOUND, NULL);
 }

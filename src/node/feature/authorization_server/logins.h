@@ -38,8 +38,8 @@ bool logins_find_newer(struct gateway *gw, const char *id, char ret[LOGIN_ID_SIZ
 
 /* Revoke the login with this ID, which may be any text, if it belongs to user. The request must
  * have made a confirmed read. After ST_OK, no node serves a request with its tokens. Fails with
- * ST_NOT_FOUND, with ST_EXISTS if it is another user's, or with an error after which the login may
- * still exist. The caller audits it. */
+ * ST_NOT_FOUND, also if it is another user's, or with an error after which the login may still
+ * exist. The caller audits it. */
 void logins_revoke(struct gateway *gw, const char *user, const char *id, logins_done_cb done,
                    void *arg);
 
