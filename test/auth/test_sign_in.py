@@ -330,6 +330,9 @@ def test_sessions_end(lab):
     laptop, phone = lab.sign_in("sam"), lab.sign_in("sam")
     stream, cookies = open_events(laptop), dict(laptop.cookies)
     assert laptop.post("/sign-out", {"csrf": "0" * 64}).status == 403 and signed_in(laptop)
+    # Another site's form, in a browser that withholds the cookies but sends no Sec-Fetch-Site.
+    laptop.post("/sign-out", {}, headers={"Cookie": None, "Origin": "https://other.example"})
+    assert signed_in(laptop)
     assert (
         "signed out" in laptop.submit(laptop.open("/account"), "Sign out").text
         and SESSION not in laptop.cookies

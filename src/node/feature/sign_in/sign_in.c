@@ -344,6 +344,17 @@ static void serve_callback(struct frontend *f, uint64_t connection,
 	}
 }
 
+/* Older browsers send no Sec-Fetch-Site. They too withhold our cookies from another site's form. */
+static bool is_from_own_site(const struct http_head *head)
+{
+	char value[COOKIE_VALUE_MAX + 1];
+
+	if (http_header(head, "Sec-Fetch-Site") != NULL)
+		return !is_from_other_site(head);
+	return has_signed_out(head) ||
+	       cookie_value(head, SESSION_COOKIE, value, sizeof value) == ST_OK;
+}
+
 /* The second of two clicks has no session. Another site's form has none either, because the browser
  * withholds the cookie, and it must not delete that cookie. */
 static void serve_sign_out(struct frontend *f, uint64_t connection,
@@ -359,7 +370,7 @@ static void serve_sign_out(struct frontend *f, uint64_t connection,
 	                               .outcome = CALL_OUTCOME_FORBIDDEN,
 	                               .reason = "the CSRF token is wrong"};
 	char token[CSRF_TOKEN_SIZE];
-	bool is_genuine = !is_from_other_site(&request->head);
+	bool is_genuine = is_from_own_site(&request->head);
 
 	if (session != NULL) {
 		csrf_token(session->id, token);
