@@ -64,15 +64,16 @@ bool journal_stream_is_active(struct ipc_session session, uint32_t stream,
 	return false;
 }
 
-bool journal_awaits_delivery(struct ipc_session session, struct bytes_view id)
+bool journal_awaits_delivery(struct ipc_session session, struct bytes_view id, bool may_be_brief)
 {
 	struct journal_event begin;
 	struct ipc_stream s;
 
 	while (ipc_next_stream(&session, &s)) {
-		if (!is_settled(&s) && journal_event_decode(s.first, &begin) == ST_OK &&
-		    begin.type == JOURNAL_BEGIN && begin.id.len == id.len &&
-		    memcmp(begin.id.at, id.at, id.len) == 0)
+		if (is_settled(&s) || (!may_be_brief && !has_ended(&s)))
+			continue;
+		if (journal_event_decode(s.first, &begin) == ST_OK && begin.type == JOURNAL_BEGIN &&
+		    begin.id.len == id.len && memcmp(begin.id.at, id.at, id.len) == 0)
 			return true;
 	}
 	return false;

@@ -21,9 +21,9 @@ bool journal_next_by_request_id(struct ipc_session *session, struct bytes_view i
 bool journal_stream_is_active(struct ipc_session session, uint32_t stream,
                               struct journal_event *ret_begin);
 
-/* Return whether a call whose serialized JSON-RPC ID is id has no record of its delivery. It need
- * not have an outcome, because that of a brief call is recorded with its delivery. */
-bool journal_awaits_delivery(struct ipc_session session, struct bytes_view id);
+/* Return whether a call whose serialized JSON-RPC ID is id has no record of its delivery. It must
+ * have an outcome unless may_be_brief, because a brief call's is recorded with its delivery. */
+bool journal_awaits_delivery(struct ipc_session session, struct bytes_view id, bool may_be_brief);
 
 /* Select the journal stream for a mutating call from its request digest, and store its ID in *ret.
  * Returns true if the stream already holds this call's journal, meaning that the request is a

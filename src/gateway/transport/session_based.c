@@ -115,6 +115,8 @@ static bool start_read(struct mcp_request *request)
  * delivery. If so, *ret_stream is that call's journal. */
 static bool matches_undelivered_call(const struct mcp_request *request, uint32_t *ret_stream)
 {
+	const bool may_be_brief =
+	    frontend_state_version(request->gateway->frontend) >= STATE_VERSION_0_12;
 	AUTO_BUF id = buf_with_limit(SIZE_MAX);
 
 	if (request->entry == NULL || request->entry->read_only || request->stored == NULL ||
@@ -122,7 +124,7 @@ static bool matches_undelivered_call(const struct mcp_request *request, uint32_t
 		return false;
 	rpc_put_value(&id, request->message.id);
 	return buf_status(&id) == ST_OK &&
-	       journal_awaits_delivery(*request->stored, buf_view(&id)) &&
+	       journal_awaits_delivery(*request->stored, buf_view(&id), may_be_brief) &&
 	       journal_select_stream(*request->stored,
 	                             gateway_json_digest(request->gateway, request->root), false,
 	                             ret_stream);

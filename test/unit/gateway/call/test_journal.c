@@ -259,7 +259,16 @@ TEST(stream_without_a_begin_event_is_no_journal)
 	assert_true(journal_has_unsettled_mutation(session_with(&b, JOURNAL_BEGIN)));
 	assert_false(journal_stream_is_active(session_with(&b, JOURNAL_CLAIM), 0, &begin));
 	assert_false(journal_has_unsettled_mutation(session_with(&b, JOURNAL_CLAIM)));
-	assert_false(journal_awaits_delivery(session_with(&b, JOURNAL_END), view_of("")));
+	assert_false(journal_awaits_delivery(session_with(&b, JOURNAL_END), view_of(""), true));
+}
+
+/* If a resend waited for the delivery of a running call, it could outlast that and run again. */
+TEST(only_a_brief_call_can_await_delivery_without_an_outcome)
+{
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
+
+	assert_true(journal_awaits_delivery(session_with(&b, JOURNAL_BEGIN), view_of(""), true));
+	assert_false(journal_awaits_delivery(session_with(&b, JOURNAL_BEGIN), view_of(""), false));
 }
 
 static void assert_event_id(const struct sse_event_id *p, const char *suffix, const char *wanted)
