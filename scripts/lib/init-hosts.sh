@@ -92,6 +92,18 @@ check_installed_files() {
 	done
 }
 
+# A host that has lost its data may still have the only key that decrypts the backups.
+check_key_of_empty_host() {
+	actual=$(fact "$1" "actual /etc/erlmcp/secrets.key")
+	[ -n "$actual" ] || return 0
+	# A host that is being added has no directory yet, and gets the key of the model.
+	ours=$dir/$1/secrets.key
+	[ -e "$ours" ] || ours=$dir/$(find_model)/secrets.key
+	[ ! -e "$ours" ] || [ "$actual" != "$(checksum <"$ours")" ] || return 0
+	obstacle "$1 has a secrets.key that is not from $dir, and backups may need it; use the directory" \
+		"that set it up, or move /etc/erlmcp/secrets.key away on that host"
+}
+
 # check_node NODE
 check_node() {
 	host=${1#*@}
@@ -102,8 +114,9 @@ check_node() {
 	fi
 	! has_fact "$host" lacks-sudo || obstacle "$host needs sudo without a password for your SSH user"
 	check_packages "$host"
-	has_fact "$host" data || return 0
-	if lists_host "$new_nodes" "$host" || [ "$(fact "$host" node)" != "$1" ]; then
+	if ! has_fact "$host" data; then
+		check_key_of_empty_host "$host"
+	elif lists_host "$new_nodes" "$host" || [ "$(fact "$host" node)" != "$1" ]; then
 		obstacle "$host has the data of an earlier node, which init never erases; if you no longer need" \
 			"it, stop the node and empty its data directory (doc/operations/recovery.md)"
 	elif [ -e "$dir/$host" ]; then

@@ -61,7 +61,11 @@ ask() {
 
 # confirm_missing_packs DRY_RUN COMMAND: only the operator may restore without some users' files.
 confirm_missing_packs() {
-	missing=$(execute "$1" 2>/dev/null | sed -n '/^missing:/,/^$/p')
+	if ! report=$(execute "$1" 2>"$scratch/errors"); then
+		cat "$scratch/errors" >&2
+		stop "cannot check whether the backup is complete. Correct what \`$1\` reports"
+	fi
+	missing=$(printf '%s\n' "$report" | sed -n '/^missing:/,/^$/p')
 	[ -n "$missing" ] || return 0
 	printf '%s\n' "$missing"
 	if prompt 'Type "yes" to restore without these files:' && [ "$answer" = yes ]; then return; fi

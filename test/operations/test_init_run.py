@@ -3,6 +3,7 @@
 deploy/test_init_run_on_hosts.py does each chore on hosts with systemd.
 """
 
+import hashlib
 import json
 import os
 import pathlib
@@ -16,6 +17,7 @@ from host import KERNEL_ABI
 from lab import build_directory, server_path
 
 PROGRAMS = pathlib.Path(build_directory(), "src/cmd").absolute()
+BACKUP = pathlib.Path(__file__).absolute().parents[1] / "stored/0.11.0/erlmcp.backup"
 NOTES = {
     "command": "python3",
     "args": [server_path("notebook_server.py")],
@@ -84,6 +86,8 @@ FAKE_SSH = r"""#!/bin/bash
 while [ "$1" = -o ]; do shift 2; done
 echo "$*" >>"$HOSTS/commands"
 [ -e "$HOSTS/$1" ] || { echo "ssh: Could not resolve hostname $1" >&2; exit 255; }
+case $* in *--dry-run*) echo "Connection to $1 closed" >&2 && exit 255 ;; esac
+[ "$2" != sudo ] || cat >/dev/null
 case $2 in
 *' programs '*) sed 's/^/lacks-program /' "$HOSTS/$1.lacks" ;;
 *) cat "$HOSTS/$1" ;;
@@ -180,3 +184,27 @@ def test_hosts_of_another_directory(tmp_path):
     secrets, authority = fake.obstacles()
     assert "another secrets.key" in secrets
     assert "another ca.pem" in authority
+
+
+def test_key_of_a_host_without_data(tmp_path):
+    """neither a new directory nor a restore replaces a key that the backups may need"""
+    (tmp_path / "mcp.json").write_text('{"mcpServers": {}}')
+    fake = FakeHosts(tmp_path)
+    fake.add("192.0.2.1", *fake.packages, f"actual /etc/erlmcp/secrets.key {'0' * 32}")
+    (first_day,) = fake.obstacles("--config", "mcp.json", "192.0.2.1")
+    assert "backups may need it" in first_day
+    assert fake.init("--config", "mcp.json", "192.0.2.1").returncode == 0
+    assert fake.obstacles("--restore", BACKUP) == [first_day]
+
+
+def test_restore_needs_its_dry_run(tmp_path):
+    """if the check for missing files fails, the restore does not go ahead without it"""
+    (tmp_path / "mcp.json").write_text('{"mcpServers": {}}')
+    fake = FakeHosts(tmp_path)
+    assert fake.init("--config", "mcp.json", "192.0.2.1").returncode == 0
+    key = hashlib.md5((tmp_path / "team/192.0.2.1/secrets.key").read_bytes()).hexdigest()
+    fake.add("192.0.2.1", *fake.packages, f"actual /etc/erlmcp/secrets.key {key}")
+    done = fake.init("--run", "--restore", BACKUP)
+    assert done.returncode == 1
+    assert "cannot check whether the backup is complete" in done.stderr
+    assert (fake.hosts / "commands").read_text().splitlines()[-1].endswith("--dry-run")
