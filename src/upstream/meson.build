@@ -28,7 +28,8 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'auth/client_certificate.c', 'auth/token_response.c',
   'process/cgroup_tree.c', 'process/container.c',
   'config/needs.c', 'repair.c', 'config/registries.c', 'config/registry_settings.c',
-  'config/nodejs_proxy.c', 'package/engines.c', 'package/pruning.c', 'diagnostics/advice.c',
+  'config/nodejs_proxy.c', 'package/download_cache.c', 'package/engines.c', 'package/pruning.c',
+  'diagnostics/advice.c',
   'config/grants.c', 'process/disk_quota.c', 'transport/http.c', 'transport/stdio.c',
   'home_disk.c', 'homes.c', 'process/homes.c', 'transport/signed_headers.c', 'signed_identity.c')
 upstream_deps = [base_dep, identity_dep, oauth_client_dep, os_dep, http_io_dep, metrics_dep, mcp_dep, mcp_client_dep, provider_dep,

@@ -22,6 +22,7 @@ class NpmRegistry(http.server.ThreadingHTTPServer):
         self.available = True
         self.authorizations = []  # if there are any, requests need one of them
         self.requests = []
+        self.response_headers = {}
         self.gate = threading.Event()
         self.gate.set()
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -94,6 +95,8 @@ class RegistryHandler(http.server.BaseHTTPRequestHandler):
         self.send_response(status)
         if path.startswith("simple/"):
             self.send_header("Content-Type", "text/html")
+        for name, value in registry.response_headers.items():
+            self.send_header(name, value)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body if self.command == "GET" else b"")

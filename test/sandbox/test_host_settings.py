@@ -39,6 +39,7 @@ def host(monkeypatch):
         if name.lower().startswith(("npm_config_", "uv_", "pip_", "xdg_", "node_use_")):
             monkeypatch.delenv(name)
     with Gateway(1) as lab, NpmRegistry() as lab.registry:
+        lab.registry.response_headers["Vary"] = "Authorization"  # caches then record its value
         lab.top = pathlib.Path(lab.directory)
         lab.settings.update(
             team.SETTINGS,

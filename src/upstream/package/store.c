@@ -15,6 +15,7 @@
 #include "lib/base/text.h"
 #include "upstream/config/registries.h"
 #include "upstream/package/contents.h"
+#include "upstream/package/download_cache.h"
 #include "upstream/package/engines.h"
 #include "upstream/package/pruning.h"
 #include "upstream/sandbox/sandbox.h"
@@ -204,6 +205,8 @@ static void discard_installer_files(const char *directory)
 	sandbox_discard("../..", trees);
 	if (mkdir(home, S_IRWXU) != 0 || (rmdir(trees) != 0 && errno != ENOENT))
 		fail("clear", directory);
+	if (!package_cache_remove_credentials(PACKAGE_STAGING))
+		fail("remove the credentials from", directory);
 	_exit(0);
 }
 
