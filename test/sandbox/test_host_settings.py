@@ -127,6 +127,17 @@ def test_npm_resolves_the_hosts_settings(lab):
     assert proxy == r"ok b'1 127.0.0.1,localhost,127.0.0.1,::1\n'"
 
 
+def test_an_installed_server_does_not_get_npms_proxy(lab):
+    """of the addresses in the host's files, it can reach only the registry"""
+    connect = "import socket; result = socket.socket().connect_ex(('127.0.0.1', {})) == 0"
+    publish(lab, "a", "1.0.0")
+    with NpmRegistry() as proxy:
+        write(lab, "user/.npmrc", f"registry={lab.registry.url}\nhttps-proxy={proxy.url}\n")
+        alice = serve(lab, a=entry(lab, "a"))
+        assert alice.call("a_run", code=connect.format(lab.registry.server_port)) == "ok True"
+        assert alice.call("a_run", code=connect.format(proxy.server_port)) != "ok True"
+
+
 def test_npm_credentials_reach_only_the_download(lab):
     """a token, and a login in a URL, open their registries, but no script, server or log has them"""
     with NpmRegistry() as other:

@@ -42,6 +42,7 @@ void registry_settings_close(struct registry_settings *settings)
 	json_decref(settings->home_variables);
 	json_decref(settings->files);
 	json_decref(settings->urls);
+	json_decref(settings->npm_registries);
 	json_decref(settings->certificates);
 	json_decref(settings->readable);
 	json_decref(settings->hidden);
@@ -166,6 +167,9 @@ static size_t filter_url(struct registry_settings *settings, const char *name, c
 	buf_bytes(ret, rest, rest_len);
 	registry_settings_append(&settings->urls, "%.*s%.*s", scheme_len, text, (int)rest_len,
 	                         rest);
+	if (registry_name_matches(name, NPM_REGISTRY))
+		registry_settings_append(&settings->npm_registries, "%.*s%.*s", scheme_len, text,
+		                         (int)rest_len, rest);
 	return has_query ? len : (size_t)(rest + rest_len - text);
 }
 

@@ -20,6 +20,7 @@ struct registry_settings {
 	json_t *home_variables; /* array of NAME=PATH, where PATH is relative to the home */
 	json_t *files;          /* array of PATH=TEXT, likewise; no TEXT means no such file */
 	json_t *urls;           /* array of the registries and proxies, without credentials */
+	json_t *npm_registries; /* array of those that are npm's registries */
 	json_t *certificates;   /* array of the paths of CA certificates */
 	json_t *readable;       /* array of other paths that the settings need */
 	json_t *hidden;         /* array of the host's files that have credentials */

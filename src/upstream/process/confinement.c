@@ -338,11 +338,16 @@ static void add_variable_paths(struct buf *policy, const struct upstream_config 
 	}
 }
 
-static void add_registries(struct buf *policy, const struct registry_settings *settings)
+/* An installed server may run npm itself, but a proxy would lead it past its network rules. */
+static void add_registries(struct buf *policy, const struct registry_settings *settings,
+                           struct instance_owner owner)
 {
+	const bool is_installed = owner.package.executable != NULL;
+
 	add_items(policy, SANDBOX_HOME_FILE, settings->files);
 	add_items(policy, SANDBOX_HOME_VARIABLE, settings->home_variables);
-	add_items(policy, SANDBOX_SERVICE, settings->urls);
+	add_items(policy, SANDBOX_SERVICE,
+	          is_installed ? settings->npm_registries : settings->urls);
 	add_items(policy, SANDBOX_TRUST, settings->certificates);
 	add_items(policy, SANDBOX_IMPLICIT, settings->readable);
 	add_items(policy, SANDBOX_CONCEAL, settings->hidden);
@@ -504,7 +509,7 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	add_cgroup(&policy, up, owner);
 	add_paths(&policy, up, owner);
 	add_variable_paths(&policy, up->config);
-	add_registries(&policy, settings);
+	add_registries(&policy, settings, owner);
 	add_number(&policy, SANDBOX_MEMORY, config->memory_max);
 	add_items(&policy, SANDBOX_NETWORK, json_object_get(up->config->sandbox, "network"));
 	if (config->dir != NULL)
