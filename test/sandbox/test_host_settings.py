@@ -138,6 +138,14 @@ def test_an_installed_server_does_not_get_npms_proxy(lab):
         assert alice.call("a_run", code=connect.format(proxy.server_port)) != "ok True"
 
 
+def test_a_script_and_its_server_agree_on_the_home(lab):
+    """what an install script downloads to a path below ~ is there for each user"""
+    publish(lab, "a", "1.0.0", scripts={"postinstall": 'printf browser >"$BROWSER_PATH"'})
+    lab.settings.update(npm_config_registry=lab.registry.url, npm_config_allow_scripts="a")
+    alice = serve(lab, a=entry(lab, "a", env={"BROWSER_PATH": "~/browser"}))
+    assert shell(alice, "a", "cat $BROWSER_PATH") == "ok b'browser'"
+
+
 def test_npm_credentials_reach_only_the_download(lab):
     """a token, and a login in a URL, open their registries, but no script, server or log has them"""
     with NpmRegistry() as other:

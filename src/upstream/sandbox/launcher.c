@@ -440,8 +440,8 @@ static void insert_own_home(char **words, const char *home)
 	add_home_files(policy, find_home(policy, &dirs), &env);
 	report_denied_arguments(r, argv + 1);
 	limit_resources(policy, &dirs);
-	insert_own_home(argv + 1, dirs.home);
-	insert_own_home(env.items, dirs.home);
+	insert_own_home(argv + 1, find_home(policy, &dirs));
+	insert_own_home(env.items, find_home(policy, &dirs));
 	execute(program, argv, env.items, policy->memory_max);
 }
 
