@@ -160,13 +160,19 @@ check_programs() {
 
 restore_mark() { echo "restore $(checksum <"$backup")"; }
 
+# Steps that were printed long ago have probably been pasted, and the disks lost since.
+is_beginning() {
+	is_pending first-day || return 1
+	is_pending started || [ -n "$servers" ] || [ -n "$(find "$dir/.imported" -mtime 0)" ]
+}
+
 # Empty hosts would form a new cluster, and hosts with data must not meet a restored one.
 check_disks() {
 	if [ -z "$backup" ]; then
-		[ -z "$old_nodes" ] || is_pending first-day || [ -n "$(list_hosts_with data)" ] ||
+		[ -z "$old_nodes" ] || is_beginning || [ -n "$(list_hosts_with data)" ] ||
 			[ -n "$(list_hosts_with unreachable)$(list_hosts_with lacks-sudo)" ] ||
 			obstacle "no host has the cluster's data; name a backup with --restore FILE. To begin" \
-				"without it, use a new directory"
+				"without it, repeat the first command, with its --config, in a new directory"
 		return
 	fi
 	if is_pending "$(restore_mark)" && has_fact "$first" data; then return; fi

@@ -208,3 +208,14 @@ def test_restore_needs_its_dry_run(tmp_path):
     assert done.returncode == 1
     assert "cannot check whether the backup is complete" in done.stderr
     assert (fake.hosts / "commands").read_text().splitlines()[-1].endswith("--dry-run")
+
+
+def test_empty_hosts_of_an_old_directory(tmp_path):
+    """after pasted steps and the loss of all disks, no empty cluster is formed"""
+    (tmp_path / "mcp.json").write_text('{"mcpServers": {}}')
+    fake = FakeHosts(tmp_path)
+    assert fake.init("--config", "mcp.json", "192.0.2.1").returncode == 0
+    os.utime(tmp_path / "team/.imported", (0, 0))
+    fake.add("192.0.2.1", *fake.packages)
+    [obstacle] = fake.obstacles()
+    assert "name a backup with --restore" in obstacle
