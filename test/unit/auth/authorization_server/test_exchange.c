@@ -73,7 +73,7 @@ static enum exchange_action run(struct exchange *exchange, enum exchange_action 
 static struct token_request request_with(struct login_token token)
 {
 	return (struct token_request){token,    false,    "client", "https://c/",
-	                              VERIFIER, "/mcp/a", false};
+	                              VERIFIER, "/mcp/a", false,    false};
 }
 
 static enum exchange_action start(struct exchange *exchange, struct token_request request)

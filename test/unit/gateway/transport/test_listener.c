@@ -232,7 +232,7 @@ TEST(event_id_has_no_version_until_the_client_is_notified)
 {
 	struct change_listener *listener = clients[0].listener;
 
-	change_listener_invalidate_lists(listener);
+	change_listener_invalidate_lists(listener, 1U << CATALOG_TOOL);
 	assert_true(change_listener_event_id(listener).progress < 0);
 	assert_int_equal(tick(1), 1);
 	assert_true(change_listener_event_id(listener).progress >= 0);
