@@ -213,6 +213,16 @@ void upstream_log_private(const struct upstream_config *config, enum upstream_lo
 	va_end(args);
 }
 
+bool upstream_config_is_sandboxed(const struct upstream_config *config)
+{
+	const json_t *setting = json_object_get(config->entry, "sandbox");
+
+	if (config->url != NULL)
+		return false;
+	return setting == NULL ? config->file->set->options.sandbox.by_default
+	                       : !json_is_false(setting);
+}
+
 void upstream_discard_log(void *arg, enum upstream_log_level level, const char *text)
 {
 	(void)arg;

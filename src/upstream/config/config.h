@@ -149,6 +149,9 @@ bool upstream_config_runs_alike(const struct upstream_config *one,
                                 const struct upstream_config *other);
 /* Return whether all clients of a node, or of the cluster, use the same instance. */
 bool upstream_config_is_shared(const struct upstream_config *config);
+
+/* Return whether the entry's processes run in a sandbox. It need not have been read yet. */
+bool upstream_config_is_sandboxed(const struct upstream_config *config);
 /* Return whether the catalog has only outlines of the tools that users list, and no instructions
  * (instance/login.h). */
 static inline bool upstream_config_hides_descriptions(const struct upstream_config *config)

@@ -85,16 +85,6 @@ static void read_network(struct upstream_config *config, const json_t *list,
 	}
 }
 
-bool upstream_config_is_sandboxed(const struct upstream_config *config)
-{
-	const json_t *setting = json_object_get(config->entry, "sandbox");
-
-	if (config->url != NULL)
-		return false;
-	return setting == NULL ? config->file->set->options.sandbox.by_default
-	                       : !json_is_false(setting);
-}
-
 void upstream_read_sandbox_config(struct upstream_config *config, struct error_list *errors)
 {
 	const struct upstream_sandbox_options *options = &config->file->set->options.sandbox;

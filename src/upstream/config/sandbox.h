@@ -11,9 +11,6 @@ struct upstream_config;
 struct upstream_file;
 struct upstream_set;
 
-/* Return whether the entry's processes run in a sandbox. It need not have been read yet. */
-bool upstream_config_is_sandboxed(const struct upstream_config *config);
-
 /* Read "sandbox" from the entry into config->sandbox. Adds an error if it is malformed or the
  * kernel cannot enforce it, and those of variables_expand(). */
 void upstream_read_sandbox_config(struct upstream_config *config, struct error_list *errors);
