@@ -176,6 +176,24 @@ def test_npm_credentials_reach_only_the_download(lab):
     assert_no_credentials(failed.stdout + logs + lab.log.text())
     assert lab.log.grep("programs/etc/npmrc has credentials that other servers may read")
 
+    def copies():
+        search = ["grep", "-rlsD", "skip", "hush-token", lab.top / "homes"]
+        return subprocess.run(search, capture_output=True, check=False).stdout
+
+    wait_until(lambda: not copies(), 20, "the failed download is deleted")
+    assert_survey_is_clean(shell(alice, "a", SURVEY))
+
+
+def test_a_registry_that_forbids_caching(lab):
+    """a token for another registry does not keep npm from installing from it"""
+    lab.registry.response_headers["Cache-Control"] = "no-store"
+    publish(lab, "a", "1.0.0")
+    write(lab, "user/.npmrc", "//other.invalid/:_authToken=hush\nallow-scripts=a\n")
+    lab.settings.update(npm_config_registry=lab.registry.url)
+    serve(lab, a=entry(lab, "a"))
+    (seen,) = lab.top.glob("homes/.packages/*/files/seen")
+    assert_survey_is_clean(seen.read_text("latin-1"))
+
 
 @pytest.mark.needs("third-party program")
 def test_a_download_builds_nothing_from_git(lab):
@@ -228,6 +246,8 @@ def test_uv(lab, source):
         lab.settings.update(UV_INDEX_LAB_USERNAME="me", UV_INDEX_LAB_PASSWORD="hush/word")
     servers = {"a": entry(lab, "lab-server", "uvx")}
     if source == "none":
+        write(lab, "user/.netrc", "machine other.invalid login me password hush/word\n")
+        lab.registry.response_headers["Cache-Control"] = "no-store"
         servers["own"] = entry(lab, "lab-server", "uvx", install=False)
     else:
         lab.registry.authorizations = [f"Basic {BASIC}"]
@@ -287,7 +307,8 @@ def test_changes_and_rollbacks(lab):
     assert "of the servers only" in node.admin("rollback", "--servers").output
     wait_until(lambda: version() == "ok b'1.0.0'", 60, "the old version is back")
     assert "bob" not in node.admin("show", "--rules").output
-    assert "already a rollback" in node.admin("rollback", "--servers", code=1).output
+    repeated = node.admin("rollback", "--servers", code=1).output
+    assert "rollback NUMBER --servers" in " ".join(repeated.split())
     node.admin("rollback", "--rules")
     assert "bob" in node.admin("show", "--rules").output
     assert "a@1.0.0" in node.admin("show", "--servers").output

@@ -581,8 +581,10 @@ static bool load_rollback_target(struct change *change)
 		    change, CHANGE_REJECTED,
 		    "revision %" PRIu64
 		    " is already a rollback to %lld, and another one would undo it: choose a "
-		    "number from `erlmcp-admin history`, and run `erlmcp-admin rollback NUMBER`",
-		    undone, restored);
+		    "number from `erlmcp-admin history`, and run `erlmcp-admin rollback "
+		    "NUMBER%s%s`",
+		    undone, restored, only == REVISION_PARTS ? "" : " --",
+		    only == REVISION_PARTS ? "" : part_names[only]);
 	if (request->target == 0 && undone < 2)
 		return fail(change, CHANGE_REJECTED, "there is no earlier revision%s%s",
 		            only == REVISION_PARTS ? "" : " of the ",

@@ -143,7 +143,7 @@ enum status registries_inherit(struct upstream_config *config, char *reason)
 
 /* --- Files ----------------------------------------------------------------------------------- */
 
-enum file_syntax { SYNTAX_NPMRC, SYNTAX_TOML, SYNTAX_CREDENTIALS };
+enum file_syntax { SYNTAX_NPMRC, SYNTAX_TOML, SYNTAX_NETRC, SYNTAX_CREDENTIALS };
 
 struct reader {
 	const struct upstream_config *config;
@@ -162,6 +162,51 @@ static void warn_if_public(const struct reader *reader, const char *path)
 		             "%s has credentials that other servers may read; give it to the "
 		             "node's group, with mode 640",
 		             path);
+}
+
+static bool has_text(const json_t *list, const char *part)
+{
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		const char *text = json_string_value(json_array_get(list, i));
+
+		if (text != NULL && strcasestr(text, part) != NULL)
+			return true;
+	}
+	return false;
+}
+
+static bool has_word(char *const *words, const char *part)
+{
+	while (*words != NULL && strcasestr(*words, part) == NULL)
+		words++;
+	return *words != NULL;
+}
+
+static bool is_mentioned(const struct reader *reader, const char *part)
+{
+	return has_text(reader->settings->files, part) ||
+	       has_text(reader->settings->variables, part) ||
+	       has_word(reader->config->argv, part) || has_word(reader->config->env, part);
+}
+
+/* Credentials restrict an installation to wheels, so logins for other services must not count. */
+static bool netrc_applies(const struct reader *reader, const char *text)
+{
+	static const char spaces[] = " \t\r\n\"";
+	char *words = xstrdup(text);
+	char *rest = NULL;
+	const char *previous = "";
+	/* A list of requirements can name further hosts. */
+	bool applies = has_word(reader->config->argv, "--with-requirements");
+
+	for (const char *word = strtok_r(words, spaces, &rest); word != NULL && !applies;
+	     word = strtok_r(NULL, spaces, &rest)) {
+		applies = strcmp(word, "default") == 0 ||
+		          (strcmp(previous, "machine") == 0 && is_mentioned(reader, word));
+		previous = word;
+	}
+	free(words);
+	return applies;
 }
 
 /* Copy the file directory + name, where directory may be NULL, to a path in the home. Returns
@@ -185,7 +230,8 @@ static bool copy_file(struct reader *reader, const char *directory, const char *
 		registry_settings_filter_npmrc(settings, reader->config, buf_text(&text), &copy);
 	} else if (st == ST_OK && syntax == SYNTAX_TOML) {
 		registry_settings_filter_toml(settings, buf_text(&text), &copy);
-	} else if (st == ST_OK && text.len > 0) {
+	} else if (st == ST_OK && text.len > 0 &&
+	           (syntax != SYNTAX_NETRC || netrc_applies(reader, buf_text(&text)))) {
 		settings->n_credentials++;
 		buf_bytes(&copy, text.base, text.len);
 	}
@@ -313,7 +359,7 @@ static void copy_uv_files(struct reader *reader)
 	}
 	if (!reader->settings->keeps_credentials)
 		return;
-	(void)copy_user_file(reader, "NETRC", "", SYNTAX_CREDENTIALS, "/.netrc");
+	(void)copy_user_file(reader, "NETRC", "", SYNTAX_NETRC, "/.netrc");
 	(void)copy_user_file(reader, "XDG_DATA_HOME", "/uv/credentials/credentials.toml",
 	                     SYNTAX_CREDENTIALS, "/.local/share/uv/credentials/credentials.toml");
 }

@@ -22,6 +22,8 @@
 #include "upstream/process/pool.h"
 #include "upstream/sandbox/refusal.h"
 
+#define NPM_CACHE_MISS "code ENOTCACHED"
+
 enum {
 	STEP_TIMEOUT_MS = 600 * 1000,
 	INSTALLS_MAX = 2,            /* at once, because each takes a CPU and about 200 MiB */
@@ -70,6 +72,7 @@ struct package {
 	struct subprocess *child;       /* NULL in STEP_IDLE and STEP_WAITING */
 	struct pool_process *installer; /* set while child is npm or uv */
 	enum package_run run;           /* the latest that has started */
+	bool has_cache_miss;            /* npm has reported one in that run */
 	struct process_output output;
 	char directory[PATH_MAX]; /* the incomplete installation, after STEP_FINDING */
 
@@ -215,6 +218,9 @@ static void release_child(struct package *package)
 
 static void stop_step(struct package *package)
 {
+	/* An unfinished download has the host's credentials. Naming its owner discards it. */
+	if (package->step == STEP_DOWNLOADING || package->step == STEP_CLEARING)
+		prune_with(package, json_string(strrchr(package->directory, '/') + 1));
 	if (package->child != NULL)
 		subprocess_kill(package->child);
 	release_child(package);
@@ -295,6 +301,8 @@ static void on_step_stderr(void *arg, const char *line, size_t len)
 {
 	struct package *package = arg;
 
+	if (memmem(line, len, NPM_CACHE_MISS, strlen(NPM_CACHE_MISS)) != NULL)
+		package->has_cache_miss = true;
 	process_output_line(&package->output, package->upstream, (struct instance_owner){0}, line,
 	                    len);
 }
@@ -324,6 +332,22 @@ static bool needs_git_build(const struct package *package, const struct subproce
 	       result->reason == SUBPROCESS_EXITED && result->code == NODEJS_INVALID_OPTION;
 }
 
+/* A registry that forbids caching leaves nothing to install from, but may need no credentials. This
+ * is not for uv, which could take a private package's name to its next index. */
+static bool retry_online(struct package *package)
+{
+	if (package->step != STEP_INSTALLING || package->run != PACKAGE_RUN_OFFLINE ||
+	    package->recipe.command.manager != PACKAGE_NPM || !package->has_cache_miss)
+		return false;
+	upstream_log(package->upstream->config, UPSTREAM_LOG_WARNING,
+	             "npm did not cache the download of %s; installing it without this host's "
+	             "registry credentials",
+	             package->recipe.command.requirement);
+	process_output_stop(&package->output);
+	package->run = PACKAGE_RUN_INSTALL;
+	return true;
+}
+
 static void on_step_exit(void *arg, const struct subprocess_result *result)
 {
 	struct package *package = arg;
@@ -345,6 +369,8 @@ static void on_step_exit(void *arg, const struct subprocess_result *result)
 		handle_report(package, report);
 		return;
 	}
+	if (retry_online(package))
+		return;
 	if (cgroup_tree_describe_kill(pid, killed, sizeof killed))
 		(void)snprintf(cause, sizeof cause, "%s was %s", step_program(package), killed);
 	else if (needs_git_build(package, result))
@@ -438,6 +464,7 @@ static void run_step(struct package *package, enum package_step step)
 
 	enter_step(package, step);
 	package->step_ms = upstream_set_now_ms(up->set);
+	package->has_cache_miss = false;
 	if (runs_package_manager(step)) {
 		confinement_sweep_soon(up->set->confinement); /* for what was discarded */
 		start_installer(package, &ops, errmsg);
