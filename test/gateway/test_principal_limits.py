@@ -170,6 +170,7 @@ def test_calls_per_minute():
         assert f"in {error['data']['retryAfterMs']} ms" in error["message"]
         assert 0 < error["data"]["retryAfterMs"] <= 60000
         wait_until(lambda: refusals(bob, "principal_server_rate") == 2, 30, "both are counted")
+        assert "each server's callsPerMinute" in node.admin("status", code=None).output
         assert not lab.log.grep("configuration changed; restarting")
 
 

@@ -414,6 +414,8 @@ static void render_limits(const struct formatter *p)
 			continue;
 		if (json_is_integer(json_object_get(limit, "in_use")))
 			buf_printf(&text, "%lld of %lld in use", used, max);
+		else if (strcmp(json_get_str(limit, "name"), "principal_server_rate") == 0)
+			buf_printf(&text, "each server's callsPerMinute");
 		else
 			buf_printf(&text, "at most %lld", max);
 		if (rejected > 0)

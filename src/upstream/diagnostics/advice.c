@@ -30,6 +30,11 @@ enum {
 	"the server's \"env\" or \"args\" and add it to sandbox.read, where all users could read " \
 	"it"
 
+#define REGISTRY_LOGIN                                                                          \
+	"access to the host's registry credentials, which only a shared installation gets; "    \
+	"remove \"install\": false and \"cwd\", or put them in \"env\", where all users could " \
+	"read them"
+
 /* The messages with which Chromium, or a library that starts it, gives up. */
 static const char *const chromium_failures[] = {"sandboxing failed",
                                                 "No usable sandbox",
@@ -169,6 +174,11 @@ bool advice_find(const struct advice_evidence *evidence, char *ret, size_t cap)
 			(void)snprintf(ret, cap, "%s", symptoms[i].advice);
 			return true;
 		}
+	}
+	if ((evidence->config->skips_install || evidence->config->cwd != NULL) &&
+	    strstr(text, "code E401") != NULL) {
+		(void)snprintf(ret, cap, REGISTRY_LOGIN);
+		return true;
 	}
 	if (grants_find_denial(text) != NULL)
 		return explain_path(evidence, ret, cap);

@@ -70,6 +70,21 @@ TEST(a_write_to_an_installation_needs_a_copy)
 	              "/srv/a/b; to allow it");
 }
 
+TEST(only_a_personal_installation_lacks_the_hosts_credentials)
+{
+	static const char text[] = "npm error code E401";
+	struct upstream_config *config = new_config("npx a");
+	const struct advice_evidence evidence = {
+	    .config = config, .text = text, .len = strlen(text)};
+	char advice[240] = "";
+
+	assert_false(advice_find(&evidence, advice, sizeof advice));
+	config->skips_install = true;
+	assert_true(advice_find(&evidence, advice, sizeof advice));
+	assert_non_null(strstr(advice, "registry credentials"));
+	upstream_config_free(config);
+}
+
 TEST(data_that_matters_belongs_in_a_write_path)
 {
 	static const char graph[] =
