@@ -135,7 +135,12 @@ def test_visible_arguments_are_refused(unstarted):
         for options in (), ("--force",):
             output = apply(lab, servers, *options, code=REJECTED)
             assert 'move it to "env"' in output
-    apply(lab, {"files": lab.files, "db": {**lab.files, "env": {"URL": "${DATABASE}"}}})
+    passed_on = lab.with_arguments("${API_TOKEN}") | {"env": {"API_TOKEN": "${API_TOKEN}"}}
+    output = apply(lab, {"files": lab.files, "db": passed_on}, code=REJECTED)
+    assert 'remove it from "args"' in " ".join(output.split())
+    header = ("mcp-remote", "--header", "Authorization: Bearer ${API_TOKEN}", "${KEY:-zz}")
+    env = {"URL": "${DATABASE}", "API_TOKEN": "${API_TOKEN}", "KEY": "${WORD}"}
+    apply(lab, {"files": lab.files, "db": lab.with_arguments(*header) | {"env": env}})
     assert team.User(node, "alice").initialize().call("db_run", code="result = 1") == "ok 1"
     seen = bob.call("files_run", code=READ_ARGUMENTS)
     assert "hostile_server" in seen

@@ -117,6 +117,11 @@ def test_whose_home_a_value_means():
         for name in "shared", "denied":
             (top / "user" / name).mkdir()
         (top / "user/server.py").write_bytes((top / "code/hostile_server.py").read_bytes())
+        (top / "user/project").mkdir()
+        (top / "user/project/server.py").write_bytes((top / "user/server.py").read_bytes())
+        for name in "settings.json", "project/data":
+            (top / "user" / name).write_text("node")
+        beside = {"DATA": "~/project/data", "DENIED": "~/denied"}
         env = {
             "NOTES": "~/notes",
             "LIST": "${HOME}/shared/x:${userHome}/y",
@@ -125,11 +130,14 @@ def test_whose_home_a_value_means():
         }
         rewrite(
             lab,
-            a=entry("--log=${HOME}/log", env=env, sandbox={"read": ["~/shared"]}),
+            a=entry(
+                "--log=${HOME}/log", "~/settings.json", env=env, sandbox={"read": ["~/shared"]}
+            ),
             installed=entry() | {"args": ["~/server.py"]},
+            project=entry(env=beside) | {"args": ["~/project/server.py"]},
             open=entry(env=env, sandbox=False),
         )
-        node = start(lab, (), "a", "installed", "open")
+        node = start(lab, (), "a", "installed", "project", "open")
         code = f"result = '|'.join(os.environ[name] for name in {['HOME', *env]})"
         homes = set()
         for name in "alice", "bob":
@@ -152,6 +160,13 @@ def test_whose_home_a_value_means():
         assert user.call("open_run", code="result = os.environ['NOTES']") == f"ok {top}/user/notes"
         assert lab.log.grep("a: a path in DENIED means the instance's own home")
         assert not lab.log.grep("a path in NOTES")
+        assert user.call("a_run", code="import sys; result = open(sys.argv[2]).read()") == "ok node"
+        assert lab.log.grep("a: a path in args means the node's home")
+        assert (
+            user.call("project_run", code="result = open(os.environ['DATA']).read()") == "ok node"
+        )
+        assert user.call("project_run", code="open(os.environ['DENIED'], 'x')") == "ok "
+        assert not lab.log.grep("installed: a path")
 
 
 def memory_recipe(directory):

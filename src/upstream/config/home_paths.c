@@ -1,9 +1,11 @@
 #include "upstream/config/home_paths.h"
 
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/buf.h"
@@ -13,35 +15,102 @@
 #include "upstream/config/findings.h"
 #include "upstream/config/grants.h"
 #include "upstream/config/variables.h"
+#include "upstream/sandbox/host_paths.h"
 #include "upstream/sandbox/sandbox.h"
 
+#define SCRIPTS "*.@(js|mjs|cjs|ts|mts|py|sh|rb|pl|php|jar|dll)"
+
+/* The keys of the objects are canonical paths, which the launcher grants without being asked (see
+ * sandbox/installation.c). */
 struct resolver {
 	const struct upstream_config *config;
-	const char *home;    /* the node's */
-	bool runs_from_home; /* the program, its script or its directory is in there */
+	const char *home; /* the node's */
+	json_t *programs; /* the command and its scripts */
+	json_t *readable; /* their projects, the working directory and other files in "args" */
 };
 
-/* An argument that names a file is granted, and so is the project around it. */
-static bool is_file_in_home(const char *home, const char *word)
+static void add_directory(const struct resolver *resolver, const char *directory)
 {
-	const bool has_placeholder = text_starts_with(word, SANDBOX_OWN_HOME);
-	char *path = has_placeholder ? xasprintf("%s%s", home, word + strlen(SANDBOX_OWN_HOME))
-	                             : xstrdup(word);
-	struct stat info;
-	const bool is_file =
-	    text_starts_with(path, home) && path_io_stat(path, &info) == 0 && S_ISREG(info.st_mode);
+	char *real = path_io_realpath(directory);
+	char *home = path_io_realpath(resolver->home);
 
-	free(path);
-	return is_file;
+	if (real != NULL && !host_path_is_general(real, home))
+		(void)json_object_set_new_nocheck(resolver->readable, real, json_true());
+	free(home);
+	free(real);
 }
 
-static bool runs_from_home(const struct upstream_config *config, const char *home)
+static bool has_file(const char *directory, const char *name)
 {
-	for (char *const *word = config->argv; *word != NULL; word++) {
-		if (is_file_in_home(home, *word))
-			return true;
+	char *path = xasprintf("%s/%s", directory, name);
+	const bool exists = path_io_access(path, F_OK) == 0;
+
+	free(path);
+	return exists;
+}
+
+/* Remove the last component of a path. Returns false if it has only one. */
+static bool ascend(char *path)
+{
+	char *slash = strrchr(path, '/');
+
+	if (slash == NULL || slash == path)
+		return false;
+	*slash = '\0';
+	return true;
+}
+
+static void add_surroundings(const struct resolver *resolver, const char *program)
+{
+	char *directory = xstrdup(program);
+	bool is_granted = true;
+
+	for (int depth = 0; depth <= PROJECT_DEPTH_MAX && ascend(directory); depth++) {
+		const bool is_project =
+		    has_file(directory, "package.json") || has_file(directory, "pyproject.toml");
+
+		if (is_granted || is_project)
+			add_directory(resolver, directory);
+		if (is_project)
+			break;
+		is_granted =
+		    depth == 0 && fnmatch("*/@(bin|sbin|shims)", directory, FNM_EXTMATCH) == 0;
 	}
-	return config->cwd != NULL && text_starts_with(config->cwd, home);
+	free(directory);
+}
+
+static void add_word(const struct resolver *resolver, const char *word)
+{
+	char *path = text_starts_with(word, SANDBOX_OWN_HOME)
+	                 ? xasprintf("%s%s", resolver->home, word + strlen(SANDBOX_OWN_HOME))
+	                 : xstrdup(word);
+	char *real = text_starts_with(path, resolver->home) ? path_io_realpath(path) : NULL;
+	struct stat info;
+
+	if (real != NULL && path_io_stat(real, &info) == 0 && S_ISREG(info.st_mode)) {
+		const bool is_program =
+		    (info.st_mode & S_IXUSR) != 0 || fnmatch(SCRIPTS, path, FNM_EXTMATCH) == 0;
+
+		(void)json_object_set_new_nocheck(
+		    is_program ? resolver->programs : resolver->readable, real, json_true());
+		if (is_program) {
+			add_surroundings(resolver, path);
+			add_surroundings(resolver, real);
+		}
+	}
+	free(real);
+	free(path);
+}
+
+static bool is_readable(const struct resolver *resolver, const char *real)
+{
+	char *path = xstrdup(real);
+	bool is_found = json_object_get(resolver->readable, path) != NULL;
+
+	while (!is_found && ascend(path))
+		is_found = json_object_get(resolver->readable, path) != NULL;
+	free(path);
+	return is_found;
 }
 
 static bool is_granting_variable(const char *name)
@@ -53,7 +122,7 @@ static bool is_granting_variable(const char *name)
 	return false;
 }
 
-enum node_path { NODE_PATH_ABSENT, NODE_PATH_DENIED, NODE_PATH_GRANTED };
+enum node_path { NODE_PATH_ABSENT, NODE_PATH_DENIED, NODE_PATH_READABLE, NODE_PATH_GRANTED };
 
 /* Judge the path that has the len bytes at rest after the node's home. */
 static enum node_path judge_path(const struct resolver *resolver, const char *rest, size_t len)
@@ -65,8 +134,10 @@ static enum node_path judge_path(const struct resolver *resolver, const char *re
 
 	if (grants_overlap(resolver->config, path) ||
 	    (real != NULL && grants_overlap(resolver->config, real)) ||
-	    (real != NULL && resolver->runs_from_home))
+	    (real != NULL && json_object_get(resolver->programs, real) != NULL))
 		verdict = NODE_PATH_GRANTED;
+	else if (real != NULL && is_readable(resolver, real))
+		verdict = NODE_PATH_READABLE;
 	free(real);
 	free(path);
 	return verdict;
@@ -84,6 +155,16 @@ static bool means_node(const struct resolver *resolver, const char *name, const 
 	first = judge_path(resolver, rest, strcspn(rest, ":;,? \"'"));
 	if (whole == NODE_PATH_GRANTED || first == NODE_PATH_GRANTED)
 		return true;
+	if (whole == NODE_PATH_READABLE || first == NODE_PATH_READABLE) {
+		upstream_config_warn(
+		    resolver->config, UPSTREAM_LOG_WARNING, "sandbox",
+		    "add it to sandbox.read to confirm that, or choose another name "
+		    "for a private file",
+		    "a path in %.64s means the node's home, read-only, because it "
+		    "exists there and is an argument or part of the server's project",
+		    name);
+		return true;
+	}
 	if (whole == NODE_PATH_DENIED || first == NODE_PATH_DENIED)
 		upstream_config_warn(resolver->config, UPSTREAM_LOG_WARNING, "sandbox",
 		                     "to use the node's, add it to sandbox.read or sandbox.write",
@@ -136,13 +217,18 @@ static void resolve_words(const struct resolver *resolver, char **words, bool ar
 
 void home_paths_resolve(struct upstream_config *config)
 {
-	struct resolver resolver = {.config = config, .home = getenv("HOME")};
+	json_auto_t *programs = json_object();
+	json_auto_t *readable = json_object();
+	const struct resolver resolver = {config, getenv("HOME"), programs, readable};
 	const char *name;
 	json_t *value;
 
 	if (!config->names_own_home || resolver.home == NULL)
 		return;
-	resolver.runs_from_home = runs_from_home(config, resolver.home);
+	for (char *const *word = config->argv; *word != NULL; word++)
+		add_word(&resolver, *word);
+	if (config->cwd != NULL && text_starts_with(config->cwd, resolver.home))
+		add_directory(&resolver, config->cwd);
 	resolve_words(&resolver, config->argv, false);
 	resolve_words(&resolver, config->env, true);
 	json_object_foreach (config->discovery_values, name, value)

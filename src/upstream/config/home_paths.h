@@ -4,7 +4,8 @@
  * SANDBOX_OWN_HOME. The exception is a path that the entry makes usable on the node:
  *
  * - one in "read" or "write", or a directory above those;
- * - an existing one, if the server itself is in the node's home, since it is granted with it;
+ * - an existing one that the launcher grants anyway: a file that is a whole argument, or a path in
+ *   the server's project or working directory. Unless it is a program, this draws a warning;
  * - those in variables that the sandbox grants, such as PATH, and those for a container engine. */
 #ifndef UPSTREAM_CONFIG_HOME_PATHS_H
 #define UPSTREAM_CONFIG_HOME_PATHS_H

@@ -131,6 +131,14 @@ static bool resembles_restriction(const char *name, const json_t *value)
 	return !json_is_number(value) && has_restrictive_word(name);
 }
 
+static bool resembles_rate_limit(const char *name)
+{
+	return !is_comment_key(name) &&
+	       matches_any_case("@(*rate?([_-])limit*|*per?([_-])@(sec|min|hour|day)*|*throttl*|"
+	                        "max?([_-])@(calls|requests)|rate|rpm|rps|qps)",
+	                        name);
+}
+
 /* Inside an ignored value, the keys that erlmcp would otherwise enforce are ignored too. Lists of
  * plugins and rules name the restriction in a value, as in {"action": "deny"}. */
 static bool is_nested_restriction(const char *name, const json_t *value)
@@ -210,6 +218,12 @@ static void check_unknown_key(const struct upstream_config *config, const char *
 		upstream_config_warn(config, UPSTREAM_LOG_WARNING, name,
 		                     "use \"oauth\" to require each user's login",
 		                     "ignoring unknown key \"auth\"");
+		return;
+	}
+	if (nearest == NULL && !resembles_restriction(name, value) && resembles_rate_limit(name)) {
+		upstream_config_warn(config, UPSTREAM_LOG_WARNING, name,
+		                     "use \"callsPerMinute\" to limit each user's calls",
+		                     "ignoring unknown key \"%.64s\", so it limits nothing", name);
 		return;
 	}
 	if (is_ignorable_key(name, value) ||

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "upstream/config/config.h"
 #include "upstream/config/findings.h"
 
@@ -26,6 +27,21 @@ static bool program_replaces_variables(const struct upstream_config *config)
 			return true;
 	}
 	return false;
+}
+
+bool unexpanded_is_remote_header(const struct upstream_config *config, const json_t *argument)
+{
+	const json_t *args = json_object_get(config->entry, "args");
+	bool runs_remote = strstr(json_get_str(config->entry, "command"), "mcp-remote") != NULL;
+	const char *previous = "";
+
+	for (size_t i = 0; i < json_array_size(args) && json_array_get(args, i) != argument; i++) {
+		const char *word = json_string_value(json_array_get(args, i));
+
+		previous = word == NULL ? "" : word;
+		runs_remote = runs_remote || strstr(previous, "mcp-remote") != NULL;
+	}
+	return runs_remote && strcmp(previous, "--header") == 0;
 }
 
 /* Return whether the "$" at `at` is more likely to start a variable than to be part of a password.
@@ -89,6 +105,12 @@ void unexpanded_check_value(const struct upstream_config *config, const char *te
 		return;
 	if (has_variable(text, true))
 		warn(config, NULL, what, "if it is one, set it and write ${NAME}");
+	if (fnmatch("@(~|*=~?(/*)|*:-~[/}]*)", text, FNM_EXTMATCH) == 0)
+		upstream_config_warn(config, UPSTREAM_LOG_WARNING, NULL,
+		                     "unless the program replaces it, write ${HOME}",
+		                     "a \"~\" in %.64s is passed on literally, because only a "
+		                     "leading \"~/\" is expanded",
+		                     what);
 }
 
 void unexpanded_check_env_file(const struct upstream_config *config, const char *name,
@@ -110,4 +132,14 @@ void unexpanded_check_argument(const struct upstream_config *config,
 		    "${%.64s} in args is in the entry's own \"env\", so it is passed "
 		    "on literally",
 		    reference->name);
+}
+
+void unexpanded_check_shadowed(const struct upstream_config *config, const char *name)
+{
+	upstream_config_warn(config, UPSTREAM_LOG_WARNING, "args",
+	                     "write ${env:NAME} to confirm that, or let the program read its "
+	                     "environment",
+	                     "%.64s in args is expanded from the node's environment onto the "
+	                     "command line, although the entry's own \"env\" has it too",
+	                     name);
 }

@@ -19,4 +19,10 @@ void unexpanded_check_env_file(const struct upstream_config *config, const char 
 void unexpanded_check_argument(const struct upstream_config *config,
                                const struct reference *reference);
 
+/* Warn that an argument takes a variable from the node, although the entry's "env" defines it. */
+void unexpanded_check_shadowed(const struct upstream_config *config, const char *name);
+
+/* Return whether this element of "args" is a header in which mcp-remote replaces ${NAME}. */
+bool unexpanded_is_remote_header(const struct upstream_config *config, const json_t *argument);
+
 #endif

@@ -19,7 +19,6 @@
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/findings.h"
-#include "upstream/config/sandbox.h"
 #include "upstream/config/shared_secret.h"
 #include "upstream/config/unexpanded.h"
 #include "upstream/core/state.h"
@@ -40,6 +39,7 @@ struct expansion {
 	struct upstream_config *config;
 	enum use use;
 	struct buf *text;
+	const json_t *value; /* as it was written */
 };
 
 /* OpenSSL, Go and uv read the first two. The last four select the system's trust store. */
@@ -468,10 +468,11 @@ static enum status append_variable(const struct expansion *expansion, const char
 }
 
 /* Return whether a reference in "args" means a variable that the entry defines, rather than one of
- * the node's, which the entry may also pass on. */
-static bool means_own_variable(const struct upstream_config *config,
-                               const struct reference *reference)
+ * the node's, which the entry may also pass on. Most programs replace nothing, so a variable
+ * that is passed on stays the node's unless the program is known to replace it. */
+static bool means_own_variable(const struct expansion *expansion, const struct reference *reference)
 {
+	const struct upstream_config *config = expansion->config;
 	const char *name = reference->name;
 	const json_t *own = json_object_get(json_object_get(config->entry, "env"), name);
 	const char *bare;
@@ -482,7 +483,7 @@ static bool means_own_variable(const struct upstream_config *config,
 		return false;
 	if (predefined_value(config, name) != NULL || is_one_of(name, upstream_inherited_variables))
 		return false;
-	if (getenv(name) == NULL)
+	if (getenv(name) == NULL || unexpanded_is_remote_header(config, expansion->value))
 		return true;
 	bare = find_bare_reference(buf_text(&literal));
 	if (strcmp(buf_text(&literal), getenv(name)) == 0 ||
@@ -490,6 +491,21 @@ static bool means_own_variable(const struct upstream_config *config,
 		return false;
 	return !reference_occurs(own, REFERENCE_PLAIN, name) &&
 	       !reference_occurs(own, REFERENCE_ENV, name);
+}
+
+/* Like append_variable(), for a reference without "env:", which may be meant for the entry's own.
+ */
+static enum status append_unqualified(const struct expansion *expansion, const char *name,
+                                      struct error *error)
+{
+	const struct upstream_config *config = expansion->config;
+	const json_t *own = json_object_get(json_object_get(config->entry, "env"), name);
+	const bool is_predefined =
+	    predefined_value(config, name) != NULL || strcmp(name, "HOME") == 0;
+
+	if (expansion->use == USE_ARGUMENT && own != NULL && !json_is_null(own) && !is_predefined)
+		unexpanded_check_shadowed(config, name);
+	return append_variable(expansion, name, error);
 }
 
 static enum status append_reference(const struct expansion *expansion,
@@ -514,12 +530,13 @@ static enum status append_reference(const struct expansion *expansion,
 		return append_secret(config,
 		                     rotates ? &config->rotating_secrets : &config->fixed_secrets,
 		                     reference->name, b, error);
-	case REFERENCE_PLAIN:
 	case REFERENCE_ENV:
+		return append_variable(expansion, reference->name, error);
+	case REFERENCE_PLAIN:
 		break;
 	}
-	if (expansion->use != USE_ARGUMENT || !means_own_variable(config, reference))
-		return append_variable(expansion, reference->name, error);
+	if (expansion->use != USE_ARGUMENT || !means_own_variable(expansion, reference))
+		return append_unqualified(expansion, reference->name, error);
 	unexpanded_check_argument(config, reference);
 	buf_bytes(b, reference->start, (size_t)(reference->close + 1 - reference->start));
 	return ST_OK;
@@ -588,7 +605,7 @@ static bool expand_text(const struct expansion *expansion, const char *text, con
 	if (expands && name != NULL &&
 	    (getenv(name) != NULL || strpbrk(name, "abcdefghijklmnopqrstuvwxyz") == NULL)) {
 		buf_bytes(expansion->text, text, strcspn(text, "$"));
-		(void)append_variable(expansion, name, &error);
+		(void)append_unqualified(expansion, name, &error);
 		return accept_reference(&error, expansion->text, errors);
 	}
 	if (config->name != NULL) /* else only its files are being looked for */
@@ -623,7 +640,7 @@ static bool expand_value(struct upstream_config *config, enum use use, const jso
                          const char *what, char **ret, struct error_list *errors)
 {
 	AUTO_BUF b = buf_with_limit(VARIABLE_BYTES_MAX);
-	const struct expansion expansion = {config, use, &b};
+	const struct expansion expansion = {config, use, &b, value};
 	bool is_complete = true;
 
 	if (json_is_string(value) && json_string_length(value) < VARIABLE_BYTES_MAX) {

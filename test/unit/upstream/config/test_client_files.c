@@ -202,7 +202,33 @@ TEST(an_argument_keeps_a_reference_to_its_own_env)
 	     "`args`: [`K:${OWN}`, `${MINE}`, `${BOTH}`, `${env:BOTH}`, `${PASSED}`, "
 	     "`${OWN:-x}`]}}}");
 	assert_args("a", "<mcp-remote><K:${OWN}><${MINE}><${BOTH}><node><node><x>");
+	assert_non_null(strstr(warnings, "PASSED in args is expanded"));
+	assert_non_null(strstr(warnings, "OWN in args is expanded"));
+	assert_null(strstr(warnings, "BOTH"));
+	assert_null(strstr(warnings, "literally"));
+}
+
+TEST(only_a_header_of_mcp_remote_keeps_a_variable_that_is_passed_on)
+{
+	assert_int_equal(setenv("TEAM", "node", 1), 0);
+	load("mcp.json", "{`mcpServers`: {`a`: {`command`: `npx`, `env`: {`TEAM`: `${TEAM}`},"
+	                 "`args`: [`mcp-remote`, `${env:TEAM}`, `--header`, `X:${TEAM}`]}}}");
+	assert_args("a", "<npx><mcp-remote><node><--header><X:${TEAM}>");
 	assert_string_equal(warnings, "");
+	load("mcp.json", "{`mcpServers`: {`a`: {`command`: `x`, `env`: {`TEAM`: `mine`},"
+	                 "`args`: [`$TEAM`]}}}");
+	assert_args("a", "<x><node>");
+	assert_non_null(strstr(warnings, "TEAM in args is expanded"));
+}
+
+TEST(a_foreign_rate_limit_is_reported)
+{
+	load("mcp.json", "{`mcpServers`: {`a`: {`command`: `x`, `rateLimit`: 3}}}");
+	assert_non_null(find("a"));
+	assert_non_null(strstr(warnings, "callsPerMinute"));
+	load("mcp.json", "{`mcpServers`: {`a`: {`command`: `x`, `requestsPerMinute`: 3}}}");
+	assert_non_null(find("a"));
+	assert_non_null(strstr(warnings, "callsPerMinute"));
 }
 
 TEST(text_like_a_reference_is_reported)
@@ -218,6 +244,10 @@ TEST(text_like_a_reference_is_reported)
 	    {"`args`: [`${A}`], `env`: {`A`: `hush`}", true},
 	    {"`env`: {`A`: `${secret:hush}`}, `expand`: false", true},
 	    {"`envFile`: `nested`", true},
+	    {"`env`: {`A`: `${NOPE:-~/hush}`}", true},
+	    {"`args`: [`--f=~/hush`]", true},
+	    {"`args`: [`~`]", true},
+	    {"`args`: [`~/a`, `a=~b`, `b@~1.2`]", false},
 	    {"`env`: {`A`: `k9$Qx#7$Lm2`, `B`: `$2b$12$a`, `C`: `${KNOWN}`}", false},
 	    {"`args`: [`-c`, `exec y $KNOWN/docs`]", false},
 	    {"`args`: [`${KNOWN}`], `expand`: false", false},
