@@ -6,7 +6,7 @@ calls='f?open|openat|opendir|scandir|glob|l?stat|fstatat|statv?fs|access|faccess
 calls="$calls|mkdir|unlink|rename|posix_spawnp?|uv_spawn|getpwnam|getpwuid|getgrnam|getgrgid|getaddrinfo"
 calls="$calls|[A-Za-z0-9_]*(json|STORE)_load_file|BIO_new_file|uv_queue_work|uv_getaddrinfo|uv_fs_[a-z]+"
 
-other_processes='upstream/sandbox/|upstream/package/(contents|engines|pruning|store)\.c|node/feature/pins/command\.c'
+other_processes='upstream/sandbox/|upstream/package/(contents|download_cache|engines|pruning|store)\.c|node/feature/pins/command\.c'
 other_processes="$other_processes|upstream/config/import\.c|node/feature/homes/commands\.c"
 at_startup='gateway/(audit/log|auth/resource_server)\.c|node/feature/(audit|quarantine|secrets)/feature\.c'
 system_paths='upstream/process/(cgroup_tree|confinement)\.c|lib/http/io/client\.c'

@@ -17,7 +17,7 @@ gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wa
   'auth_check': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_agreed_wall_ms,--wrap=frontend_clocks_agree',
     '-Wl,--wrap=frontend_is_local,--wrap=frontend_is_serving,--wrap=frontend_mirror_table,--wrap=frontend_confirm',
     '-Wl,--wrap=frontend_defer_admission,--wrap=frontend_resume_admission,--wrap=frontend_set_alarm',
-    '-Wl,--wrap=frontend_wall_ms,--wrap=frontend_random,--wrap=frontend_table_submit'],
+    '-Wl,--wrap=frontend_wall_ms,--wrap=frontend_random,--wrap=frontend_table_submit,--wrap=frontend_state_version'],
   'journal_faults': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wall_ms,--wrap=frontend_random,--wrap=frontend_process_id',
     '-Wl,--wrap=frontend_state_version,--wrap=frontend_read_events,--wrap=frontend_cancel_request',
     '-Wl,--wrap=audit_log_has_file,--wrap=gateway_record_call,--wrap=gateway_call_duration_max_ms,--wrap=forward_attach',

@@ -367,12 +367,13 @@ static bool matches(const char *patterns, const char *name)
 
 /* --- Assignment of processes to clients ------------------------------------------------------ */
 
-/* A shell script that implements an MCP server with one tool, which returns the server's PID. */
+/* A shell script that implements an MCP server with one tool, which returns the server's PID.
+ * It ignores pings, so its version must be one in which no probe follows the handshake. */
 static const char pid_server_script[] =
     "while read -r line; do\n"
     "  id=${line#*'\"id\":'}\n"
     "  case $line in\n"
-    "  *'\"initialize\"'*) r='\"protocolVersion\":\"2025-11-25\",\"capabilities\":{\"tools\":{}}' "
+    "  *'\"initialize\"'*) r='\"protocolVersion\":\"2025-06-18\",\"capabilities\":{\"tools\":{}}' "
     ";;\n"
     "  *tools/list*) r='\"tools\":[{\"name\":\"t\",\"inputSchema\":{\"type\":\"object\"}}]' ;;\n"
     "  *tools/call*) r='\"content\":[{\"type\":\"text\",\"text\":\"'$$'\"}]' ;;\n"

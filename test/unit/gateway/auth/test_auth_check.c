@@ -61,6 +61,7 @@ int64_t __wrap_frontend_wall_ms(const struct frontend *f);
 uint64_t __wrap_frontend_random(const struct frontend *f);
 void __wrap_frontend_table_submit(struct frontend *f, struct replica_request *req,
                                   const struct table_request *request);
+uint32_t __wrap_frontend_state_version(const struct frontend *f);
 bool __wrap_frontend_clocks_agree(const struct frontend *f);
 bool __wrap_frontend_is_local(const struct frontend *f, uint64_t connection);
 bool __wrap_frontend_is_serving(const struct frontend *f);
@@ -101,6 +102,12 @@ void __wrap_frontend_table_submit(struct frontend *f, struct replica_request *re
 	(void)request;
 	req->id = 1;
 	fixture.write = req;
+}
+
+uint32_t __wrap_frontend_state_version(const struct frontend *f)
+{
+	(void)f;
+	return STATE_VERSION_0_12;
 }
 
 bool __wrap_frontend_clocks_agree(const struct frontend *f)

@@ -22,7 +22,7 @@ enum { CLIENTS_MAX = 16, MIB = 1 << 20 };
 	"while read -r line; do\n"                                                               \
 	"  id=${line#*'\"id\":'}\n"                                                              \
 	"  case $line in\n"                                                                      \
-	"  *'\"initialize\"'*) r='\"protocolVersion\":\"2025-11-25\",'\\\n"                      \
+	"  *'\"initialize\"'*) r='\"protocolVersion\":\"2025-06-18\",'\\\n"                      \
 	"'\"capabilities\":{\"tools\":{}}' ;;\n"                                                 \
 	"  *tools/list*) r='\"tools\":['$(tool pid),$(tool hang),$(tool grow)']' ;;\n"           \
 	"  *'\"grow\"'*) sleep 60 | setsid sh -c '(head -c 96M /dev/zero; cat) <&0 | tail' ;;\n" \
