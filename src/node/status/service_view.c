@@ -77,7 +77,8 @@ static json_t *parse_failure(const uint8_t *line, size_t len)
 	                                     "upstream", "tool",       "outcome", "duration_ms",
 	                                     "reason",   "before_ms"};
 	json_auto_t *record = json_loadb((const char *)line, len, 0, NULL);
-	json_t *copy = json_is_object(record) ? json_object() : NULL;
+	const bool is_failure = json_is_object(record) && !json_get_bool(record, "recovered");
+	json_t *copy = is_failure ? json_object() : NULL;
 
 	for (size_t i = 0; copy != NULL && i < ARRAY_LEN(fields); i++)
 		(void)json_object_set(copy, fields[i], json_object_get(record, fields[i]));

@@ -89,12 +89,19 @@ enum call_outcome audit_line_outcome(struct bytes_view fields)
 }
 
 /* The methods of records that are not about an MCP request are in parentheses. */
+bool audit_line_is_recovered(struct bytes_view fields)
+{
+	static const char member[] = ",\"recovered\":true";
+
+	return memmem(fields.at, fields.len, member, sizeof member - 1) != NULL;
+}
+
 bool audit_line_is_unsuccessful(struct bytes_view fields)
 {
 	const enum call_outcome outcome = audit_line_outcome(fields);
 
 	return outcome != CALL_OUTCOME_OK && outcome != CALL_OUTCOME_CANCELED &&
-	       audit_line_string(fields, "method").at[1] != '(';
+	       audit_line_string(fields, "method").at[1] != '(' && !audit_line_is_recovered(fields);
 }
 
 void line_filter_init(struct line_filter *filter, const json_t *json)

@@ -43,7 +43,10 @@ bool audit_line_has(struct bytes_view fields, const char *name, const char *valu
 /* Return the outcome among the fields of a line, or CALL_OUTCOME_COUNT if there is none. For a
  * rejected resend, return why it was rejected, because anyone can mark a request as resent. */
 enum call_outcome audit_line_outcome(struct bytes_view fields);
-/* Return whether the fields of a line are those of an MCP request that failed or was denied. */
+/* Return whether the fields of a line are those of a recovered record. It shows only that a call
+ * began, and most such calls also have a record of their success. */
+bool audit_line_is_recovered(struct bytes_view fields);
+/* Return whether the fields of a line show that an MCP request failed or was denied. */
 bool audit_line_is_unsuccessful(struct bytes_view fields);
 
 #endif

@@ -69,7 +69,8 @@ void recent_calls_add(struct recent_calls *calls, enum record_class class, struc
 	const enum call_outcome outcome = audit_line_outcome(fields);
 
 	append(calls, class, line, "");
-	if (outcome == CALL_OUTCOME_OK || audit_line_has(fields, "method", RECORD_METHOD_ADMIN))
+	if (outcome == CALL_OUTCOME_OK || audit_line_has(fields, "method", RECORD_METHOD_ADMIN) ||
+	    audit_line_is_recovered(fields))
 		return;
 	if (outcome == CALL_OUTCOME_TOOL_ERROR)
 		append(calls, RECENT_TOOL_ERRORS, fields, "}\n");

@@ -24,7 +24,7 @@ enum {
 /* Failed calls are also kept, without their arguments, in two small buffers that follow those of
  * the classes. Successful calls cannot displace them there, and finding them needs no search. */
 enum {
-	RECENT_ERRORS = RECORD_CLASSES, /* the outcomes error, unknown and unavailable */
+	RECENT_ERRORS = RECORD_CLASSES, /* error, unavailable, and unknown unless recovered */
 	RECENT_TOOL_ERRORS,
 	RECENT_BUFFERS
 };

@@ -83,7 +83,6 @@ static bool is_call(struct bytes_view fields, enum call_outcome outcome)
 
 void usage_add(struct usage *usage, struct bytes_view line)
 {
-	static const char recovered[] = ",\"recovered\":true";
 	const struct bytes_view fields = audit_line_fields(line);
 	const enum call_outcome outcome = audit_line_outcome(fields);
 	const bool unexecuted = outcome >= CALL_OUTCOME_INVALID;
@@ -93,8 +92,7 @@ void usage_add(struct usage *usage, struct bytes_view line)
 
 	if (!is_call(fields, outcome))
 		return;
-	if (outcome == CALL_OUTCOME_UNKNOWN &&
-	    memmem(fields.at, fields.len, recovered, sizeof recovered - 1) != NULL) {
+	if (outcome == CALL_OUTCOME_UNKNOWN && audit_line_is_recovered(fields)) {
 		usage->recovered++;
 		return;
 	}

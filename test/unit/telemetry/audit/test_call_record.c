@@ -105,6 +105,27 @@ TEST(filters_are_exact_and_denials_displace_nothing_else)
 	recent_calls_close(&calls);
 }
 
+TEST(recovered_records_are_no_failures)
+{
+	json_auto_t *failures = json_pack("{s:b}", "failures", true);
+	json_auto_t *unsuccessful = json_pack("{s:b}", "unsuccessful", true);
+	AUTO_BUF line = buf_with_limit(SIZE_MAX);
+	AUTO_BUF found = buf_with_limit(SIZE_MAX);
+	struct recent_calls calls;
+
+	recent_calls_init(&calls);
+	call_record_begin_json(&line, &(struct call_record){.method = "tools/call",
+	                                                    .outcome = CALL_OUTCOME_UNKNOWN,
+	                                                    .recovered = true});
+	buf_printf(&line, "}\n");
+	recent_calls_add(&calls, RECORD_MUTATING, buf_view(&line));
+	recent_calls_find(&calls, failures, &found);
+	recent_calls_find(&calls, unsuccessful, &found);
+	assert_int_equal(found.len, 0);
+	assert_int_equal(count_matches(&calls, "outcome", "unknown"), 1);
+	recent_calls_close(&calls);
+}
+
 TEST(failures_outlast_successful_calls)
 {
 	json_t *filter = json_pack("{s:b}", "failures", true);
