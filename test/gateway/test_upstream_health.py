@@ -1,5 +1,7 @@
 """The verdict on an upstream's health, and the commands, alarm and metrics that show it."""
 
+import time
+
 import pytest
 
 import team
@@ -122,6 +124,21 @@ def test_hung_server():
         assert {up["failing_kind"] for up in found} == {"timeouts", None}
         assert output(first, "calls", "--outcome", "canceled").count(" search ") == 4
         assert not any(up["failing"] for up in entries(lab.nodes, "search"))
+
+
+@pytest.mark.timing
+def test_clients_give_up_early():
+    """the silence of calls adds up, although each is canceled before it could stall"""
+    with failing_team(hung=fragile("shared") | {"timeout": 10}) as lab:
+        lab.serve("hung")
+
+        def fails_after_another_round():
+            calls = lab.hang("hung", 1)
+            time.sleep(2)  # the clients' patience
+            give_up(calls)
+            return any(up["recent_failures"] and up["failing"] for up in entries(lab.nodes, "hung"))
+
+        wait_until(fails_after_another_round, 30, "it is failing")
 
 
 @pytest.mark.timing

@@ -97,6 +97,11 @@ int64_t call_history_last_success_ms(const struct call_history *history)
 	return last_us / 1000;
 }
 
+bool call_history_has_success(const struct call_history *history)
+{
+	return call_history_last_success_ms(history) != NEVER / 1000;
+}
+
 /* --- This node's calls ----------------------------------------------------------------------- */
 
 /* Return whether the oldest call of a full list is all that shows a second user. */

@@ -49,6 +49,9 @@ size_t call_history_list(const struct call_history *history,
 /* Return when a call last succeeded on any node, in milliseconds; far in the past if none has. */
 int64_t call_history_last_success_ms(const struct call_history *history);
 
+/* Return whether a call is known to have succeeded on any node. */
+bool call_history_has_success(const struct call_history *history);
+
 /* Return whether a call has ended on this node within span_ms. */
 bool call_history_has_news(const struct call_history *history, int64_t now_ms, int64_t span_ms);
 

@@ -79,6 +79,12 @@ bool upstream_has_stalled(const struct upstream *up, const struct call *call, in
 	                            target_name(call), since_ms, up->config->timeout_ms);
 }
 
+void upstream_note_abandoned(struct upstream *up, const struct call *call, int64_t since_ms)
+{
+	evidence_note_abandoned(&up->health->evidence, upstream_set_now_ms(up->set),
+	                        target_name(call), since_ms);
+}
+
 static void record_error(struct upstream *up, const struct call *call, const char *reason)
 {
 	struct upstream_health *health = &up->health->calls;
@@ -307,6 +313,9 @@ static void report_verdict(struct health_tracker *tracker, int64_t now_ms,
 
 	tracker->verdict = verdict;
 	tracker->stalled_calls = stats->stalled_calls;
+	if (stats->stalled_calls > 0)
+		stats->stalled_ms =
+		    evidence_silence_ms(&tracker->evidence, now_ms, now_ms - stats->stalled_ms);
 	(void)snprintf(stats->failing_kind, sizeof stats->failing_kind, "%s",
 	               name_verdict(verdict, stats));
 	stats->failing = verdict != VERDICT_HEALTHY;

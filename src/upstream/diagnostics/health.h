@@ -24,6 +24,8 @@ uint32_t upstream_stalled_calls(const struct upstream *up);
 /* Return whether a call has stalled, if the upstream has owed it a message since the monotonic time
  * since_ms. */
 bool upstream_has_stalled(const struct upstream *up, const struct call *call, int64_t since_ms);
+/* Record that a client has canceled such a call, whether or not it had stalled. */
+void upstream_note_abandoned(struct upstream *up, const struct call *call, int64_t since_ms);
 
 /* Count a call that has an opaque result, after silent_ms without a message. */
 void upstream_count_result(struct upstream *up, const struct call *call, const json_t *result,

@@ -8,8 +8,9 @@ enum {
 	FAILURES_MIN = 5, /* of the last HISTORY_CALLS */
 	RECOVERY_CALLS = 5,
 	STALLS_MIN = 3,
-	STALL_FACTOR = 3, /* times the usual duration */
-	SLOW_TOOLS_MAX = 256,
+	STALL_FACTOR = 3,  /* times the usual duration */
+	OVERDUE_MS = 1000, /* beyond the usual duration */
+	TOOLS_MAX = 4096,
 	OTHER_USER_MS = VERDICT_STALL_MS, /* how long another user's success counts for */
 	EXPIRY_MS = 3600000,
 };
@@ -42,45 +43,83 @@ struct calls {
 void evidence_init(struct call_evidence *evidence)
 {
 	*evidence =
-	    (struct call_evidence){.history = call_history_new(), .slow_tools = json_object()};
+	    (struct call_evidence){.history = call_history_new(), .durations = json_object()};
 }
 
 void evidence_close(struct call_evidence *evidence)
 {
 	call_history_free(evidence->history);
-	json_decref(evidence->slow_tools);
+	json_decref(evidence->durations);
 }
 
 /* --- Calls that wait ------------------------------------------------------------------------- */
 
-static int64_t usual_duration_ms(const struct call_evidence *evidence, const char *tool)
-{
-	if (json_object_size(evidence->slow_tools) == 0)
-		return 0;
-	return json_integer_value(json_object_get(evidence->slow_tools, tool));
-}
-
 /* A long call counts at once, and quick ones make it fade. */
 void evidence_note_duration(struct call_evidence *evidence, const char *tool, int64_t silent_ms)
 {
-	const int64_t before_ms = usual_duration_ms(evidence, tool);
+	json_t *known = json_object_get(evidence->durations, tool);
+	const int64_t before_ms = json_integer_value(known);
 	const int64_t usual_ms = MAX(silent_ms, before_ms - before_ms / 8);
-	const bool has_room =
-	    before_ms > 0 || json_object_size(evidence->slow_tools) < SLOW_TOOLS_MAX;
 
-	if (usual_ms >= 1000 && has_room)
-		(void)json_object_set_new(evidence->slow_tools, tool, json_integer(usual_ms));
-	else if (before_ms > 0)
-		(void)json_object_del(evidence->slow_tools, tool);
+	if (known != NULL)
+		(void)json_integer_set(known, usual_ms);
+	else if (json_object_size(evidence->durations) < TOOLS_MAX)
+		(void)json_object_set_new(evidence->durations, tool, json_integer(usual_ms));
+}
+
+/* Return the abandoned calls that still count. */
+static struct abandoned_calls current_abandoned(const struct call_evidence *evidence,
+                                                int64_t now_ms)
+{
+	const struct abandoned_calls abandoned = evidence->abandoned;
+
+	if (call_history_last_success_ms(evidence->history) > abandoned.from_ms ||
+	    now_ms - abandoned.until_ms >= EXPIRY_MS)
+		return (struct abandoned_calls){0};
+	return abandoned;
+}
+
+int64_t evidence_silence_ms(const struct call_evidence *evidence, int64_t now_ms, int64_t since_ms)
+{
+	const struct abandoned_calls abandoned = current_abandoned(evidence, now_ms);
+
+	return MAX(now_ms - since_ms,
+	           abandoned.silent_ms + now_ms - MAX(since_ms, abandoned.until_ms));
+}
+
+/* A call that is canceled before its result is due says nothing about the upstream. */
+static bool is_overdue(const json_t *usual_ms, int64_t silent_ms)
+{
+	return silent_ms >= json_integer_value(usual_ms) + OVERDUE_MS;
+}
+
+void evidence_note_abandoned(struct call_evidence *evidence, int64_t now_ms, const char *tool,
+                             int64_t since_ms)
+{
+	const struct abandoned_calls before = current_abandoned(evidence, now_ms);
+
+	if (!is_overdue(json_object_get(evidence->durations, tool), now_ms - since_ms) ||
+	    call_history_last_success_ms(evidence->history) > since_ms)
+		return;
+	evidence->abandoned =
+	    (struct abandoned_calls){.calls = before.calls + 1,
+	                             .silent_ms = evidence_silence_ms(evidence, now_ms, since_ms),
+	                             .from_ms = since_ms,
+	                             .until_ms = now_ms};
 }
 
 bool evidence_shows_stall(const struct call_evidence *evidence, int64_t now_ms, const char *tool,
                           int64_t since_ms, int64_t timeout_ms)
 {
-	const int64_t silent_ms = now_ms - since_ms;
+	const json_t *usual_ms = json_object_get(evidence->durations, tool);
+	const bool may_be_slow = usual_ms == NULL && call_history_has_success(evidence->history);
+	const int64_t patience_ms = may_be_slow ? VERDICT_NEW_TOOL_MS : VERDICT_STALL_MS;
+	int64_t silent_ms = now_ms - since_ms;
 
-	return silent_ms >= MIN(VERDICT_STALL_MS, timeout_ms / 2) &&
-	       silent_ms >= STALL_FACTOR * usual_duration_ms(evidence, tool) &&
+	if (is_overdue(usual_ms, silent_ms))
+		silent_ms = evidence_silence_ms(evidence, now_ms, since_ms);
+	return silent_ms >= MIN(patience_ms, timeout_ms / 2) &&
+	       silent_ms >= STALL_FACTOR * json_integer_value(usual_ms) &&
 	       call_history_last_success_ms(evidence->history) <= since_ms;
 }
 
@@ -200,8 +239,8 @@ static void judge_tool_errors(struct call_evidence *evidence, const struct calls
 
 enum verdict evidence_judge(struct call_evidence *evidence, int64_t now_ms, uint32_t own_stalls)
 {
-	const uint64_t stalls =
-	    own_stalls + call_history_count_peer_stalls(evidence->history, now_ms);
+	const uint64_t stalls = own_stalls + current_abandoned(evidence, now_ms).calls +
+	                        call_history_count_peer_stalls(evidence->history, now_ms);
 	struct calls calls;
 
 	calls.n = call_history_list(evidence->history, calls.at);

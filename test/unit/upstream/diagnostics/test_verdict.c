@@ -259,6 +259,7 @@ TEST(call_stalls_unless_another_succeeds_meanwhile)
 {
 	open_nodes();
 	add_calls(1, 1, ENDING_SUCCESS, "user:bob");
+	evidence_note_duration(&nodes[0], "search", 0);
 	now_ms = 1000 + VERDICT_STALL_MS - 1;
 	assert_false(has_stalled("search", 1000));
 	now_ms++;
@@ -283,6 +284,73 @@ TEST(slow_tool_gets_more_time_and_others_do_not)
 	for (int i = 0; i < 50; i++)
 		evidence_note_duration(&nodes[0], "report", 10);
 	assert_true(has_stalled("report", now_ms - VERDICT_STALL_MS));
+	close_nodes();
+}
+
+TEST(new_tool_of_a_working_server_may_be_slow)
+{
+	open_nodes();
+	now_ms = 1000 + VERDICT_STALL_MS;
+	assert_true(has_stalled("report", 1000)); /* the server has never answered */
+	add_calls(0, 1, ENDING_SUCCESS, "user:bob");
+	evidence_note_duration(&nodes[0], "search", 0);
+	now_ms += VERDICT_NEW_TOOL_MS;
+	assert_true(has_stalled("search", now_ms - VERDICT_STALL_MS));
+	assert_false(has_stalled("report", now_ms - VERDICT_NEW_TOOL_MS + 1));
+	assert_true(has_stalled("report", now_ms - VERDICT_NEW_TOOL_MS));
+	close_nodes();
+}
+
+/* Two users call a tool on node 0, and cancel after 8 s. Returns the verdict a second later. */
+static enum verdict give_up_early(const char *tool)
+{
+	const int64_t since_ms = now_ms;
+
+	while (now_ms < since_ms + 8000) {
+		now_ms += 1000;
+		stalled[0] = has_stalled(tool, since_ms) ? 2 : 0;
+		(void)verdict_after(0, 0);
+	}
+	for (int i = 0; i < 2; i++) {
+		evidence_note_abandoned(&nodes[0], now_ms, tool, since_ms);
+		add_calls(0, stalled[0] > 0, ENDING_FAILURE, i == 0 ? "user:ann" : "user:bob");
+	}
+	stalled[0] = 0;
+	return verdict_after(1000, 0);
+}
+
+TEST(silence_adds_up_across_abandoned_calls)
+{
+	open_nodes();
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(give_up_early("search"), VERDICT_HEALTHY);
+	for (int i = 0; i < 10; i++)
+		assert_int_equal(give_up_early("search"), VERDICT_FAILURES);
+	assert_false(has_stalled("search", now_ms - 10)); /* it is not overdue yet */
+	close_nodes();
+}
+
+TEST(success_or_time_ends_the_added_silence)
+{
+	open_nodes();
+	evidence_note_duration(&nodes[0], "search", 0);
+	for (int i = 1; i <= 12; i++) {
+		assert_int_equal(give_up_early("search"), VERDICT_HEALTHY);
+		if (i % 6 == 0)
+			now_ms += HOUR_MS;
+		else if (i % 3 == 0)
+			add_calls(1, 1, ENDING_SUCCESS, "user:eve");
+	}
+	close_nodes();
+}
+
+TEST(impatience_with_a_slow_tool_flags_nothing)
+{
+	open_nodes();
+	evidence_note_duration(&nodes[0], "report", 40000);
+	for (int i = 0; i < 50; i++)
+		assert_int_equal(give_up_early("report"), VERDICT_HEALTHY);
+	assert_false(has_stalled("search", now_ms - 5000));
 	close_nodes();
 }
 
