@@ -79,6 +79,11 @@ def check_few_errors(lab, browser):
     get_errors(lab.bob, "noisy", 7)
     await_match(browser, "#verdict", "noisy is failing on .*: 8 of 8 calls failed")
     assert browser.text(".tone-warn")
+    lab.get_tool_errors(lab.alice, 1)
+    await_match(browser, "h1", "2 upstreams are unhealthy")
+    await_match(browser, "#verdict", "search has had no successful call")
+    await_match(browser, "#servers", r"up\s+no recent success")
+    lab.alice.call("search_node")
     for _ in range(5):
         lab.bob.call("noisy_node")
     await_match(browser, "h1", "All 3 nodes are serving")
@@ -91,6 +96,7 @@ def check_waiting_calls(browser):
     await_match(browser, "#servers", r"search\s+4 calls waiting, the oldest for (2[6-9]|[3-9]\d) s")
     await_match(browser, "h1", "2 upstreams are unhealthy")  # search is only slow
     await_match(browser, "#service", r"Healthy upstreams\s+10 of 12")
+    assert "–" not in texts(browser, "#servers .bad")
     look(browser, "waiting")
 
 
@@ -138,6 +144,8 @@ def check_lasting_alarm(lab, browser):
     for server in LATER:
         get_errors(lab.alice, server, 5)
     wait_until(covers_all, 60, "the alarm covers the further servers")
+    await_match(browser, "#alarms", "Also unhealthy: .*github")
+    assert "`erlmcp-admin" not in browser.text("#alarms")
     assert alarm()["since_ms"] == before["since_ms"]
     assert len(lab.log.grep("Alarm cleared")) == clearances
     names = [text.split()[0] for text in texts(browser, "#servers tbody th")]

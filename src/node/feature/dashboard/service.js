@@ -59,6 +59,10 @@ function hasNoSuccess({ calls, failures, toolErrors }) {
 	return calls > 0 && failures + toolErrors >= calls;
 }
 
+function hasErrors({ failures, toolErrors }) {
+	return failures + toolErrors > 0;
+}
+
 function isHealthy(row) {
 	return !row.trouble && !hasNoSuccess(row) && !row.current.some((cell) => cell.upstream.state === "starting");
 }
@@ -187,7 +191,7 @@ function drawService() {
 	element("dl", { class: "stats" },
 		item("Healthy upstreams", `${healthy}\u00a0of\u00a0${known.length}`, healthy < known.length && "bad"),
 		item(`Calls, ${RECENT_WINDOW}`, counts.calls.toLocaleString("en")),
-		item(`Error rate, ${RECENT_WINDOW}`, errorRate(counts), healthy < known.length && "bad"),
+		item(`Error rate, ${RECENT_WINDOW}`, errorRate(counts), healthy < known.length && hasErrors(counts) && "bad"),
 		item("MCP sessions", view.service.sessions.toLocaleString("en"))),
 	element("p", { class: "partial", id: "revision" }, describeRevision(view.service.revision)),
 	started.length > 0 && element("p", { class: "partial" },
@@ -210,6 +214,7 @@ function upstreamCell({ member, data, upstream: u }) {
 	return {
 		content: [element("span", { class: "state" }, element("span", { "aria-hidden": "true" }, `${mark} `), upstreamState(u)),
 			detail(u.state === "failed" && `for ${span(u.state_ms)}`),
+			detail(!isDown(u) && hasNoSuccess(counts) && "no recent success"),
 			detail(counts.failures > 0 && `${counts.failures.toLocaleString("en")} of ${counts.calls.toLocaleString("en")} failed`),
 			detail(counts.toolErrors > 0 && plural(counts.toolErrors, "tool error")),
 			detail(u.recent_rerouted > 0 && `${u.recent_rerouted.toLocaleString("en")} passed to another node`),
@@ -245,7 +250,7 @@ function upstreamRow(row) {
 	const waiting = describeWaiting(row.current.map((cell) => cell.upstream));
 	return [[row.name, " ", element("small", { class: "wide-only" }, printable(versions.join(", "))),
 		Boolean(waiting) && element("small", { class: "detail" }, waiting)], ...row.cells.map(upstreamCell),
-		row.calls.toLocaleString("en"), { content: errorRate(row), tone: row.trouble ? "bad" : "" },
+		row.calls.toLocaleString("en"), { content: errorRate(row), tone: !isHealthy(row) && hasErrors(row) ? "bad" : "" },
 		latencies.length === 0 ? "–" : span(Math.max(...latencies))];
 }
 

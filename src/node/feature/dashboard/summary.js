@@ -157,11 +157,12 @@ function findProblems(status) {
 	const silent = status.members.filter((m) => isReachable(m) && dataState(m) === "stale");
 	const upstreams = upstreamRows().filter((row) => row.trouble);
 	const doubtful = upstreamRows().filter((row) => !row.trouble && hasNoSuccess(row));
+	const unhealthy = [...upstreams, ...doubtful];
 	const alarms = activeAlarms(status).length;
 	const states = list(notServing.map((m) => `${name(m.name)} is ${stateName(m)}`));
 	return [
-		upstreams.length > 0 && { lines: upstreamLines(upstreams),
-			headline: `Serving, but ${upstreams.length === 1 ? `upstream ${upstreams[0].name} is` : `${upstreams.length} upstreams are`} unhealthy` },
+		upstreams.length > 0 && { lines: upstreamLines(unhealthy),
+			headline: `Serving, but ${unhealthy.length === 1 ? `upstream ${unhealthy[0].name} is` : `${unhealthy.length} upstreams are`} unhealthy` },
 		alarms > 0 && { headline: `Serving, with ${plural(alarms, "alarm")}` },
 		notServing.length > 0 && { headline: `Serving, but ${states}`, lines: [`${states}.`] },
 		lost.length > 0 && { headline: `Serving, but ${nodeList(lost)} cannot be reached` },
@@ -252,10 +253,20 @@ function activeAlarms(status) {
 	return [...alarms.values()];
 }
 
+/* The alarm about upstreams ends with advice for a terminal. The page can name the other upstreams instead. */
+function alarmText(alarm) {
+	const upstream = alarmUpstream(alarm);
+	const advice = /\. Run `(erlmcp-admin logs [^`]+)` and see RB-011(\. `erlmcp-admin upstreams` shows \d+ more)?$/.exec(alarm.text);
+	if (!upstream || !advice)
+		return alarm.text;
+	const others = upstreamRows().filter((row) => advice[2] && row.trouble && row.name !== upstream).map((row) => row.name);
+	return `${alarm.text.slice(0, advice.index)}. Run ${advice[1]}.${others.length > 0 ? ` Also unhealthy: ${list(others)}.` : ""}`;
+}
+
 function alarmItem(alarm) {
 	const row = alarmUpstream(alarm) && upstreamRows().find((one) => one.trouble && one.name === alarmUpstream(alarm));
 	return element("li", {}, element("span", { class: "warn", "aria-hidden": "true" }, "▲ "),
-		bindUnits(printable(shortenNamesIn(alarm.text, view.names))), element("br"),
+		bindUnits(printable(shortenNamesIn(alarmText(alarm), view.names))), element("br"),
 		element("small", {}, `On ${list(alarm.at)}, since ${day(alarm.since_ms)} ${clock(alarm.since_ms)}\u00a0UTC. `),
 		runbookLink(row ? upstreamRunbook(row) : alarm.runbook));
 }
