@@ -372,6 +372,22 @@ def test_search_for_failures_commits_no_revision():
         assert not any(node.wait_status().get("revision") for node in lab.nodes)
 
 
+def test_limit_is_explained():
+    """the page says which limit a request exceeded, in words"""
+    with SignInCluster(1, provider=False) as lab:
+        lab.settings["ERLMCP_PRINCIPAL_RATE_MAX"] = "5"
+        alice = team.User(lab.serve().nodes[0], "alice")
+        browser = lab.sign_in("alice", alice.key)
+        alice.initialize()
+        wait_until(
+            lambda: "principal_rate" in str([alice.post("ping").read() for _ in range(20)]),
+            30,
+            "a request is limited",
+        )
+        shown = "You reached your limit on requests per second"
+        wait_until(lambda: shown in browser.open("/account").text, 30, shown)
+
+
 def test_failures_name_no_setting():
     """the page omits the advice that a failure's record has for operators"""
     server = {"command": "python3", "args": [server_path("fragile_server.py")], "state": "shared"}

@@ -265,6 +265,7 @@ def test_two_connections(site, browser):
 def test_results_follow_the_state(site, browser):
     """a result disappears once it is false, and no URL brings one up"""
     open_account(site)
+    link = browser.run("return document.querySelector(`[aria-label='Connect notes']`).href")
     connect(browser, "notes")
     browser.await_text("notes is connected")
     connected = browser.run("return location.href")
@@ -279,6 +280,13 @@ def test_results_follow_the_state(site, browser):
         assert browser.text("[role]") == ""
     browser.open(URL + "/connect/callback/notes?error=call_555&state=x")
     assert "notes is connected" in browser.text("[role]")
+    assert "This link changed nothing" in browser.text("[role]")
+    assert "no pending attempt" in site.nodes[0].admin("calls", "--outcome", "invalid").stdout
+    site.notes.asks = True
+    browser.open(link)
+    browser.await_text("Continue")
+    browser.open(URL + "/connect/callback/notes?code=x&state=x")
+    assert "does not belong to this browser's latest attempt" in browser.text("[role]")
 
 
 @pytest.mark.parametrize("fault", ["500", "hang"])
@@ -460,8 +468,8 @@ def test_keys_and_their_clients(site, key_browser):
     def row(secret):
         return f"#keys .item:has([value='{secret.split('_')[1]}'])"
 
-    reload_until(browser, "Last used within an hour of 2", row(lost))
-    assert re.search(r"Created 2.* No use recorded", browser.text(row(unused)))
+    reload_until(browser, "Last used around 2", row(lost))
+    assert re.search(r"Created 2.* No use recorded yet", browser.text(row(unused)))
     save_screenshot(browser, "keys")
     click(browser, row(lost) + " summary")
     click(browser, revocation_of(lost))

@@ -33,12 +33,14 @@
 #include "telemetry/audit/call_record.h"
 #include "upstream/catalog.h"
 #include "upstream/login.h"
+#include "upstream/provider/limit_error.h"
 
 enum {
 	TOOLS_SHOWN_MAX = 300,    /* per server or tool set */
 	DESCRIPTION_MAX = 160,    /* bytes shown of a tool's description */
 	TOOL_LISTS_MAX = 2 << 20, /* size of the page from which tools are only counted */
 	MINUTE_MS = 60000,
+	USE_KEPT_MS = 14 * 24 * 60 * MINUTE_MS,
 	RECENT_MS = 60 * MINUTE_MS, /* a loss of older failures is not mentioned */
 };
 
@@ -698,6 +700,27 @@ static void put_next_step(struct buf *html, const struct account_view *view, con
 		            "<br>If this keeps happening, send the request ID to an operator.");
 }
 
+/* Return what a limit restricts, if a record's reason is the name of one, or else NULL. */
+static const char *explain_limit(const char *reason)
+{
+	static const char *const excesses[PRINCIPAL_LIMITS] = {
+	    [PRINCIPAL_LIMIT_RATE] = "requests per second",
+	    [PRINCIPAL_LIMIT_UPLOAD_RATE] = "bytes sent per second",
+	    [PRINCIPAL_LIMIT_CALLS] = "concurrent calls",
+	    [PRINCIPAL_LIMIT_CONNECTIONS] = "open requests and streams",
+	    [PRINCIPAL_LIMIT_REQUEST_BYTES] = "the size of pending requests",
+	    [PRINCIPAL_LIMIT_PROCESSES] = "running servers",
+	    [PRINCIPAL_LIMIT_SESSIONS] = "sessions",
+	    [PRINCIPAL_LIMIT_STATE_BYTES] = "stored session data",
+	    [PRINCIPAL_LIMIT_SERVER_RATE] = "calls per minute to this server"};
+
+	for (enum principal_limit limit = PRINCIPAL_LIMIT_RATE; limit < PRINCIPAL_LIMITS; limit++) {
+		if (strcmp(reason, principal_limit_name(limit)) == 0)
+			return excesses[limit];
+	}
+	return NULL;
+}
+
 /* Returns false if the record is not shown. */
 static bool render_failure(struct buf *html, const struct account_view *view, const json_t *secrets,
                            const json_t *json)
@@ -728,7 +751,11 @@ static bool render_failure(struct buf *html, const struct account_view *view, co
 	html_printf(html, "</b><br>");
 	shown = without_request_id(reason != NULL ? reason : call_outcome_name(record.outcome),
 	                           record.request_id);
-	put_linked(html, shown, view->caller->identity.user);
+	if (explain_limit(shown) != NULL)
+		html_printf(html, "You reached your limit on %s. Try again later.",
+		            explain_limit(shown));
+	else
+		put_linked(html, shown, view->caller->identity.user);
 	free(shown);
 	if (is_own)
 		put_next_step(html, view, secrets, &record);
@@ -835,8 +862,9 @@ static void render_keys(struct buf *html, const struct account_view *view)
 			html_printf(html, "Suspended until an operator reinstates it. ");
 		put_time(html, "Created ", json_get_int(encoded, "created_ms"));
 		if (json_get_int(encoded, "used_ms") != 0)
-			put_time(html, ". Last used within an hour of ",
-			         json_get_int(encoded, "used_ms"));
+			put_time(html, ". Last used around ", json_get_int(encoded, "used_ms"));
+		else if (now_ms - json_get_int(encoded, "created_ms") < USE_KEPT_MS)
+			html_printf(html, ". No use recorded yet");
 		else
 			html_printf(html, ". No use recorded in the last 14 days");
 		html_printf(html, ".<br>");

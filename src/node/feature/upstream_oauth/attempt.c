@@ -80,6 +80,16 @@ struct attempt {
 
 /* --- Outcomes --------------------------------------------------------------------------------- */
 
+static void audit_attempt(struct gateway *gw, struct call_record record,
+                          char ret_id[REQUEST_ID_SIZE])
+{
+	gateway_next_request_id(gw, ret_id);
+	record.request_id = ret_id;
+	record.method = "(PAGE)";
+	record.tool = "connect";
+	(void)audit_log_record(gw->audit, &record);
+}
+
 /* result has the status, and the time of its claim. */
 static void send_rejection(struct frontend *f, uint64_t connection, struct call_record record,
                            struct page_result result, const char *summary)
@@ -88,16 +98,12 @@ static void send_rejection(struct frontend *f, uint64_t connection, struct call_
 	char id[REQUEST_ID_SIZE];
 	AUTO_BUF message = buf_with_limit(SIZE_MAX);
 
-	gateway_next_request_id(gw, id);
-	record.request_id = id;
-	record.method = "(PAGE)";
-	record.tool = "connect";
 	if (result.status == 403)
 		record.outcome = CALL_OUTCOME_FORBIDDEN;
 	else
 		record.outcome =
 		    result.status < 500 ? CALL_OUTCOME_INVALID : CALL_OUTCOME_UNAVAILABLE;
-	(void)audit_log_record(gw->audit, &record);
+	audit_attempt(gw, record, id);
 	buf_printf(&message,
 	           "Cannot connect %s: %s.\nTry again. If that does not "
 	           "help, give an operator this request ID: %s",
@@ -607,15 +613,16 @@ void connect_check_upstreams(struct connect_attempts *attempts)
 
 /* --- The callback ----------------------------------------------------------------------------- */
 
-static void send_connected(const struct attempt *attempt, const struct cookie *cookies)
+static void send_connected(const struct attempt *attempt, const char *remark,
+                           const struct cookie *cookies)
 {
 	struct frontend *f = attempt->attempts->frontend;
 	AUTO_BUF message = buf_with_limit(SIZE_MAX);
 
-	buf_printf(&message, "%s is connected for %s. Return to your client and retry.",
+	buf_printf(&message, "%s is connected for %s. %s",
 	           upstream_set_title(gateway_of(f)->config.upstreams, attempt->upstream,
 	                              attempt->upstream),
-	           attempt->user);
+	           attempt->user, remark);
 	result_send(f, attempt->connection,
 	            &(struct page_result){.status = 200,
 	                                  .claim = CLAIM_CONNECTED,
@@ -635,7 +642,8 @@ static void send_success(const struct attempt *attempt)
 		    login.provider,
 		    gateway_principal_digest(gateway_of(f), session->caller.principal),
 		    attempt->user, true);
-	send_connected(attempt, (const struct cookie[]){{.name = attempt->cookie_name}, {0}});
+	send_connected(attempt, "Return to your client and retry.",
+	               (const struct cookie[]){{.name = attempt->cookie_name}, {0}});
 }
 
 static void on_stored(void *arg, enum status st)
@@ -697,6 +705,23 @@ static void on_token(struct http_fetch *fetch)
 	json_decref(response.tokens);
 }
 
+/* Without a cookie, a repeated callback cannot be told from one with a wrong state. */
+static void ignore_callback(const struct attempt *attempt)
+{
+	struct frontend *f = attempt->attempts->frontend;
+	struct call_record record =
+	    gateway_describe_call(gateway_of(f), NULL, NULL, frontend_now_us(f));
+	char id[REQUEST_ID_SIZE];
+
+	record.address = attempt->address;
+	record.user = attempt->user;
+	record.upstream = attempt->upstream;
+	record.outcome = CALL_OUTCOME_INVALID;
+	record.reason = "the browser has no pending attempt; the existing connection is unchanged";
+	audit_attempt(gateway_of(f), record, id);
+	send_connected(attempt, "This link changed nothing.", NULL);
+}
+
 void connect_complete(struct connect_attempts *attempts, const struct connect_request *request)
 {
 	struct attempt *attempt = attempt_admit(attempts, request);
@@ -708,12 +733,14 @@ void connect_complete(struct connect_attempts *attempts, const struct connect_re
 	attempt->pending = unseal_pending(attempt, request);
 	attempt->began_ms = authorization_began_ms(attempt->pending, form_of_query(request->head));
 	/* The callback may be repeated after it has succeeded, which deletes its cookie. */
-	if (attempt->began_ms == 0 &&
+	if (attempt->pending == NULL &&
 	    grants_exists(&(struct grant_name){attempt->user, attempt->upstream, attempt->url})) {
-		send_connected(attempt, NULL);
+		ignore_callback(attempt);
 		attempt_free(attempt);
 		return;
 	}
+	if (attempt->began_ms == 0) /* an older grant must not hide the failure */
+		attempt->began_ms = frontend_agreed_wall_ms(attempts->frontend);
 	if (!authorization_read_response(attempt->pending, form_of_query(request->head),
 	                                 frontend_agreed_wall_ms(attempts->frontend), code,
 	                                 &error)) {
