@@ -61,6 +61,7 @@ static void reply_to_read(struct core *c, const struct requester *to, enum statu
 static enum status propose_with_timestamp(struct core *c, struct proposal *p, const uint8_t *bytes,
                                           size_t len)
 {
+	const bool is_quiet = command_is_quiet(bytes, len);
 	uint8_t *proposed;
 	enum status st;
 
@@ -73,10 +74,9 @@ static enum status propose_with_timestamp(struct core *c, struct proposal *p, co
 	command_stamp_time(proposed, core_log_ms(c), c->ops.wall_ms(c->ops.arg));
 	if (command_is_deferrable(bytes, len))
 		consensus_defer_proposal(c->consensus);
-	if (command_is_quiet(bytes, len))
+	if (is_quiet)
 		consensus_quiet_proposal(c->consensus);
-	else
-		p->is_read_back = command_type_of(bytes) == COMMAND_APPEND;
+	p->is_read_back = !is_quiet && command_type_of(bytes) == COMMAND_APPEND;
 	return ST_OK;
 }
 
