@@ -281,11 +281,17 @@ void sandbox_discard(const char *homes, const char *path)
 	char *entry = launcher_format("%s/discarded-XXXXXX", homes);
 	struct stat st;
 
-	if (lstat(path, &st) != 0 || !S_ISDIR(st.st_mode) || mkdtemp(entry) == NULL)
-		return;
-	(void)mkdir(launcher_format("%s/" HOME_MARKER, entry), S_IRWXU);
-	(void)rename(path, launcher_format("%s/home", entry));
-	(void)utimensat(AT_FDCWD, entry, long_ago, 0);
+	if (lstat(path, &st) == 0 && S_ISDIR(st.st_mode) && mkdtemp(entry) != NULL) {
+		char *marker = launcher_format("%s/" HOME_MARKER, entry);
+		char *home = launcher_format("%s/home", entry);
+
+		(void)mkdir(marker, S_IRWXU);
+		(void)rename(path, home);
+		(void)utimensat(AT_FDCWD, entry, long_ago, 0);
+		free(marker);
+		free(home);
+	}
+	free(entry);
 }
 
 /* --- Sweeping -------------------------------------------------------------------------------- */
