@@ -56,6 +56,8 @@ bool brief_may_respond(const struct gateway_call *call)
 		return false;
 	if (call->response.len > BRIEF_RESPONSE_MAX || may_be_replayed(call))
 		return false;
+	if (relay_any_lacks_key(call))
+		return false;
 	return gateway_call_is_awaited(call) && !frontend_is_draining(call->gateway->frontend);
 }
 

@@ -76,6 +76,8 @@ bool forward_send_request(struct gateway_call *call)
 {
 	struct forwarded_message f;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	const bool is_sealed = sealing_is_required(call->gateway);
+	const bool lacks_key = is_sealed && !sealing_has_key(call->gateway);
 	bool sent;
 
 	open_relay(call, call->owner.process);
@@ -86,7 +88,7 @@ bool forward_send_request(struct gateway_call *call)
 	                    (call->replication == CALL_JOURNALED ? FORWARD_HANDOFF : 0) |
 	                    (call->late_journal ? FORWARD_LATE_JOURNAL : 0) |
 	                    (call->second_attempt ? FORWARD_SECOND_ATTEMPT : 0) |
-	                    (sealing_is_required(call->gateway) ? FORWARD_SEALED : 0));
+	                    (is_sealed ? FORWARD_SEALED : 0) | (lacks_key ? FORWARD_LACKS_KEY : 0));
 	f.epoch = call->owner.epoch;
 	f.claims = call->journal.claims;
 	memcpy(f.begin_id, call->begin.id, sizeof f.begin_id);

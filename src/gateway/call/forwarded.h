@@ -57,6 +57,8 @@ enum forward_flag {
 	/* ATTACH: the journal shows that the receiver completed the call; send the cached result.
 	 */
 	FORWARD_FETCH = 16,
+	/* REQUEST: the entry node lacks the secrets key, so it cannot store a response. */
+	FORWARD_LACKS_KEY = 16,
 	/* REQUEST: see the fields of struct gateway_call. */
 	FORWARD_LATE_JOURNAL = 32,
 	FORWARD_SECOND_ATTEMPT = 64,

@@ -14,6 +14,7 @@ struct relay {
 	uint64_t process;
 	uint64_t id;
 	int64_t seen_us; /* when the entry node was last known to be serving */
+	bool lacks_key;  /* see FORWARD_LACKS_KEY */
 };
 
 void relay_reply(struct gateway *gw, uint64_t process, const struct forwarded_message *request,
@@ -94,6 +95,7 @@ void relay_add(struct gateway_call *call, uint64_t process, const struct forward
 		r = xcalloc(1, sizeof *r);
 		r->process = process;
 		r->id = f->relay;
+		r->lacks_key = f->type == FORWARD_REQUEST && (f->flags & FORWARD_LACKS_KEY) != 0;
 		queue_push(&call->relays, &r->link);
 	}
 	r->seen_us = frontend_now_us(call->gateway->frontend);
@@ -117,6 +119,15 @@ bool relay_any_is_available(const struct gateway_call *call)
 {
 	QUEUE_EACH (struct relay, relay, &call->relays, link) {
 		if (frontend_process_is_available(call->gateway->frontend, relay->process))
+			return true;
+	}
+	return false;
+}
+
+bool relay_any_lacks_key(const struct gateway_call *call)
+{
+	QUEUE_EACH (struct relay, relay, &call->relays, link) {
+		if (relay->lacks_key)
 			return true;
 	}
 	return false;

@@ -37,6 +37,9 @@ void relay_remove(struct gateway_call *call, uint64_t process, uint64_t id);
 /* Return whether an entry node that waits for the call is known to be serving. */
 bool relay_any_is_available(const struct gateway_call *call);
 
+/* Return whether such a node could not store the call's response, for lack of the secrets key. */
+bool relay_any_lacks_key(const struct gateway_call *call);
+
 /* Close the relays to entry nodes that have not been serving for a while. Call it on every tick. */
 void relay_close_stale(struct gateway_call *call, int64_t now_us);
 
