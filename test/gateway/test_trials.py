@@ -227,7 +227,7 @@ def test_missing_sandbox_path():
 
 @pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
 def test_secret_in_a_missing_path():
-    """a secret is redacted even where a long list of missing paths is truncated"""
+    """a missing path is quoted as written, also at the end of a long list"""
     with Gateway(1) as lab:
         lab.settings.update(
             ERLMCP_UPSTREAM_SANDBOX="auto",
@@ -237,7 +237,7 @@ def test_secret_in_a_missing_path():
         paths = ["/absent/" + "x" * 90] * 9 + ["/absent/${TOKEN}"]
         entry = server(command="/usr/bin/python3", env={"T": "${TOKEN}"}, sandbox={"read": paths})
         output = apply(lab.serve(), {"a": entry}, "--dry-run")
-        assert "/absent/[redacted]" in output
+        assert "/absent/${TOKEN}" in output
         assert "hush" not in output
 
 
