@@ -14,6 +14,8 @@ from gateway import Gateway
 from lab import server_path, wait_until
 from roaming_client import Call, RoamingClient
 
+# Only a call that takes less than a second is sent before its outcome is stored.
+OWNER_STATES = "beginning running completing( sent)? done$"
 ARGUMENT = "planted-argument"  # which the tools also return
 
 pytestmark = pytest.mark.retry_on_stall
@@ -99,7 +101,7 @@ def test_log_level():
             traced = finish_call(start_call(alice, entry, "write"))
             wait_until(
                 lambda: any(
-                    transitions(node, traced)[-4:] == ["beginning", "running", "completing", "done"]
+                    re.search(OWNER_STATES, " ".join(transitions(node, traced)))
                     for node in lab.nodes
                 ),
                 30,
