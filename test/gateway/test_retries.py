@@ -16,6 +16,7 @@ from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import PORT, Client, Tools
 from mcp_client import HEADERS, ClientState
+from stalls import premise
 from stdio_client import StdioClient
 from token_cluster import Cluster
 
@@ -206,6 +207,31 @@ def test_repeat_after_response():
                     )
                     assert b"paid" in response.read()
                 assert payments.read_bytes() == b"paid\n" * runs
+
+
+@pytest.mark.retry_on_stall
+@pytest.mark.parametrize("place", ["owner", "other"])
+def test_resend_outlasts_its_call(place):
+    """a resend without a key joins a running call, even if that ends while a third node is silent"""
+    arguments = {"line": "kept", "gate": "open"}
+    params = {"name": "write", "arguments": arguments}
+    request = {"jsonrpc": "2.0", "id": 7, "method": "tools/call", "params": params}
+    with Tools() as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+        owner = lab.leader()
+        other, silent = lab.others(owner)
+        session = open_session(owner)
+        first = pool.submit(curl_mcp, owner, *session, body=request)
+        assert lab.worker() is owner
+        silent.pause()
+        try:
+            entry = owner if place == "owner" else other
+            resend = pool.submit(curl_mcp, entry, *session, body=request)
+            lab.pass_time(1.5)  # for its arrival; a node is silent for 3 s before it counts as down
+            lab.open_gate()
+            assert all("done" in call.result()[2] for call in (first, resend))
+        finally:
+            silent.cont()
+        premise(lab.written() == ["kept"], f"the call took effect twice: {lab.written()}")
 
 
 def test_resend_after_eviction():

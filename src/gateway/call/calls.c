@@ -139,7 +139,7 @@ void calls_on_peer_message(struct gateway *gw, uint64_t from, struct bytes_view 
 
 	if (forwarded_message_decode(message, &f) != ST_OK)
 		return;
-	if (f.type == FORWARD_INQUIRY || f.type == FORWARD_RECORDED)
+	if (f.type == FORWARD_INQUIRY || f.type == FORWARD_RECORDED || f.type == FORWARD_RUNNING)
 		delivery_on_message(gw, from, &f);
 	else
 		peer_on_message(gw, from, &f);

@@ -8,19 +8,28 @@
 #include "gateway/core/state.h"
 #include "replication/store/store.h"
 
-/* Return whether this node has ended the call in question, but has yet to commit that. */
-static bool is_recording(struct gateway *gw, const struct forwarded_message *question)
+/* What a node is doing with the call in question. */
+enum activity {
+	ACTIVITY_NONE,
+	ACTIVITY_RUNNING,   /* it executes the call, which has no response yet */
+	ACTIVITY_RECORDING, /* it has ended the call, but has yet to commit that */
+};
+
+static enum activity find_activity(struct gateway *gw, const struct forwarded_message *question)
 {
 	const struct gateway_call *call = NULL;
+	enum activity activity = ACTIVITY_NONE;
 	struct session_id session;
 
 	memcpy(session.bytes, question->session, sizeof session.bytes);
 	while ((call = gateway_call_next_at(gw, &session, question->stream, call)) != NULL) {
+		if (call->state == CALL_BEGINNING || call->state == CALL_RUNNING)
+			return ACTIVITY_RUNNING;
 		if ((call->state == CALL_SENT || call->state == CALL_DONE) &&
 		    call->pending_writes > 0)
-			return true;
+			activity = ACTIVITY_RECORDING;
 	}
-	return false;
+	return activity;
 }
 
 static void stop_awaiting(struct delivery_inquiry *inquiry, uint64_t process)
@@ -45,14 +54,20 @@ static void ask_awaited_nodes(struct gateway *gw, struct delivery_inquiry *inqui
 	}
 }
 
+static void finish(struct delivery_inquiry *inquiry, bool is_running)
+{
+	queue_remove(&inquiry->link);
+	inquiry->on_done(inquiry, is_running);
+}
+
 static void finish_if_done(struct gateway *gw, struct delivery_inquiry *inquiry)
 {
-	const bool is_waiting = inquiry->n_awaited > 0 || is_recording(gw, &inquiry->question);
+	const enum activity own = find_activity(gw, &inquiry->question);
+	const bool is_waiting =
+	    own == ACTIVITY_RECORDING || (own == ACTIVITY_NONE && inquiry->n_awaited > 0);
 
-	if (is_waiting && frontend_now_us(gw->frontend) < inquiry->deadline_us)
-		return;
-	queue_remove(&inquiry->link);
-	inquiry->on_done(inquiry);
+	if (!is_waiting || frontend_now_us(gw->frontend) >= inquiry->deadline_us)
+		finish(inquiry, own == ACTIVITY_RUNNING);
 }
 
 void delivery_inquiry_start(struct gateway *gw, struct delivery_inquiry *inquiry,
@@ -79,20 +94,30 @@ void delivery_inquiry_cancel(struct delivery_inquiry *inquiry)
 static void on_answer(struct gateway *gw, uint64_t from, const struct forwarded_message *answer)
 {
 	QUEUE_EACH (struct delivery_inquiry, inquiry, &gw->calls->inquiries, link) {
-		if (inquiry->question.relay == answer->relay) {
-			stop_awaiting(inquiry, from);
+		if (inquiry->question.relay != answer->relay)
+			continue;
+		stop_awaiting(inquiry, from);
+		if (answer->type == FORWARD_RUNNING)
+			finish(inquiry, true);
+		else
 			finish_if_done(gw, inquiry);
-			return;
-		}
+		return;
 	}
 }
 
 void delivery_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f)
 {
-	if (f->type == FORWARD_RECORDED)
+	if (f->type != FORWARD_INQUIRY) {
 		on_answer(gw, from, f);
-	else if (!is_recording(gw, f))
-		relay_reply(gw, from, f, FORWARD_RECORDED, (struct bytes_view){NULL, 0}, 0);
+		return;
+	}
+
+	const enum activity activity = find_activity(gw, f);
+
+	if (activity != ACTIVITY_RECORDING)
+		relay_reply(gw, from, f,
+		            activity == ACTIVITY_RUNNING ? FORWARD_RUNNING : FORWARD_RECORDED,
+		            (struct bytes_view){NULL, 0}, 0);
 }
 
 void delivery_tick(struct gateway *gw)

@@ -8,7 +8,10 @@
  * node answers with FORWARD_RECORDED unless it is still writing the end of that call. A confirmed
  * read that starts after all answers shows every delivery that preceded the inquiry. A node that
  * fails is not waited for: nobody knows whether its response arrived, and a call must not run
- * twice. */
+ * twice.
+ *
+ * A node that is still executing the call answers with FORWARD_RUNNING, which ends the inquiry. The
+ * request then precedes any response, so it is a resend, whatever a later read shows. */
 #ifndef GATEWAY_CALL_DELIVERY_H
 #define GATEWAY_CALL_DELIVERY_H
 
@@ -22,8 +25,8 @@ struct gateway;
 
 /* Embed it in the caller's struct, and set on_done. The other fields are private. */
 struct delivery_inquiry {
-	void (*on_done)(struct delivery_inquiry *inquiry); /* may free the inquiry */
-	struct queue link;                                 /* in call_table.inquiries */
+	void (*on_done)(struct delivery_inquiry *inquiry, bool is_running); /* may free it */
+	struct queue link; /* in call_table.inquiries */
 	struct forwarded_message question;
 	int64_t deadline_us;
 	size_t n_awaited;
@@ -38,7 +41,7 @@ void delivery_inquiry_start(struct gateway *gw, struct delivery_inquiry *inquiry
 /* End an inquiry without calling on_done. */
 void delivery_inquiry_cancel(struct delivery_inquiry *inquiry);
 
-/* Handle FORWARD_INQUIRY or FORWARD_RECORDED from the node process `from`. */
+/* Handle FORWARD_INQUIRY or an answer to it from the node process `from`. */
 void delivery_on_message(struct gateway *gw, uint64_t from, const struct forwarded_message *f);
 
 /* Repeat the open questions, and end the inquiries that wait for no node. Call it on every tick. */

@@ -21,8 +21,8 @@
  *   FORWARD_CANCELED  the client canceled the call through another node
  *
  * A relay is an entry node's subscription to one call of an owner. REQUEST and ATTACH open it;
- * RESPONSE, EARLY, GONE, CANCELED and DETACH close it. FORWARD_INQUIRY and its answer,
- * FORWARD_RECORDED, open none (gateway/call/delivery.h).
+ * RESPONSE, EARLY, GONE, CANCELED and DETACH close it. FORWARD_INQUIRY and its answers,
+ * FORWARD_RECORDED and FORWARD_RUNNING, open none (gateway/call/delivery.h).
  *
  * Performs no I/O. Numbers are big-endian. A message starts with a u8 type, u8 flags, a u64 relay
  * ID, the 16-byte session ID and the u32 journal stream:
@@ -33,7 +33,8 @@
  *   n notify    repeated: double progress (negative for a log message), u32 length, notification
  *   e response  u64 number of the outcome's event or 0, JSON-RPC response
  *   b early     u64 number of the journal's last event, JSON-RPC response
- *   a attach, d detach, s started, g gone, x canceled, i inquiry and o recorded have no payload.
+ *   a attach, d detach, s started, g gone, x canceled, i inquiry, o recorded and u running have no
+ *   payload.
  *
  * In a GONE message, stalled_s takes the place of the flags. */
 #ifndef GATEWAY_CALL_FORWARDED_H

@@ -43,6 +43,7 @@ enum peer_handler {
 	X(FORWARD_CANCELED, 'x', CALL)                 \
 	X(FORWARD_INQUIRY, 'i', CALL)                  \
 	X(FORWARD_RECORDED, 'o', CALL)                 \
+	X(FORWARD_RUNNING, 'u', CALL)                  \
 	X(BUSY_SESSIONS, 'R', RECONNECTION)            \
 	X(PLACEMENT_ADVERTISEMENT, 'P', ADVERTISEMENT) \
 	X(PLACEMENT_ASSIGNMENT, 'A', ASSIGNMENT)       \

@@ -285,6 +285,7 @@ struct mcp_request {
 	enum { MARKER_UNREAD, MARKER_READING, MARKER_ABSENT, MARKER_FOUND } marker_state;
 	bool marker_has_journal; /* sessionless: the journal of that call still exists */
 	bool has_inquired;       /* see gateway/call/delivery.h */
+	uint32_t resent_stream;  /* journal of a call that the inquiry found running, or 0 */
 	bool confirming;         /* the read only confirms the credential */
 	struct queue park_link;  /* in transport.parked, or unlinked */
 	bool was_parked;         /* it is or has been in that queue */

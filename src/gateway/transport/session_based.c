@@ -135,6 +135,7 @@ struct delivery_wait {
 	struct delivery_inquiry inquiry;
 	struct cleanup cleanup;
 	struct mcp_request *request;
+	uint32_t stream; /* of the predecessor's journal */
 };
 
 static void on_wait_abandoned(struct cleanup *cleanup)
@@ -145,10 +146,12 @@ static void on_wait_abandoned(struct cleanup *cleanup)
 	free(wait);
 }
 
-static void on_deliveries_recorded(struct delivery_inquiry *inquiry)
+static void on_deliveries_recorded(struct delivery_inquiry *inquiry, bool is_running)
 {
 	struct delivery_wait *wait = CONTAINER_OF(inquiry, struct delivery_wait, inquiry);
 
+	if (is_running)
+		wait->request->resent_stream = wait->stream;
 	wait->request->cleanup = NULL;
 	(void)start_read(wait->request);
 	free(wait);
@@ -161,6 +164,7 @@ static void await_deliveries(struct mcp_request *request, uint32_t stream)
 	wait->inquiry.on_done = on_deliveries_recorded;
 	wait->cleanup.run = on_wait_abandoned;
 	wait->request = request;
+	wait->stream = stream;
 	request->cleanup = &wait->cleanup;
 	request->has_inquired = true;
 	delivery_inquiry_start(request->gateway, &wait->inquiry, &request->session.id, stream);
@@ -193,15 +197,16 @@ static bool prepare_call(struct mcp_request *request, struct response *response,
                          uint32_t *ret_stream)
 {
 	const bool has_key = json_object_get(request->root, MCP_IDEMPOTENCY_KEY) != NULL;
-	struct sse_event_id position = {.progress = -1};
+	struct sse_event_id position = {.stream = request->resent_stream, .progress = -1};
 
 	response->task = session_tasks_requested(request) ? TASKS_CREATE : TASKS_NONE;
 	journal_evict(request->gateway, &request->session, response->principal, request->stored);
 	/* The tool may have become read-only since the call that this request repeats. */
-	if ((!request->entry->read_only || journal_has_unsettled_mutation(*request->stored)) &&
-	    journal_select_stream(*request->stored,
-	                          gateway_json_digest(request->gateway, request->root), has_key,
-	                          &position.stream)) {
+	if (request->resent_stream != 0 ||
+	    ((!request->entry->read_only || journal_has_unsettled_mutation(*request->stored)) &&
+	     journal_select_stream(*request->stored,
+	                           gateway_json_digest(request->gateway, request->root), has_key,
+	                           &position.stream))) {
 		response_resume_call(response, &request->session, &position,
 		                     json_object_get(request->root, "id"));
 		return false;
