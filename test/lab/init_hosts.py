@@ -7,11 +7,13 @@
 A partition separates the hosts, but the client still reaches each of them.
 """
 
+import contextlib
 import http.client
 import json
 import os
 import pathlib
 import pwd
+import re
 import shutil
 import socket
 import subprocess
@@ -99,6 +101,15 @@ class Host(Node):
 
     def environment(self):
         return {**os.environ, "ERLMCP_DIR": str(self.lab.team / self.lab.fabric.address(self.host))}
+
+    def passes_all_checks(self):
+        """Return whether this host's HAProxy reaches every node and every other HAProxy."""
+        address = self.lab.fabric.address(self.host)
+        with contextlib.closing(http.client.HTTPConnection(address, 8405, 10)) as connection:
+            connection.request("GET", "/metrics?scope=server")
+            metrics = connection.getresponse().read().decode()
+        pattern = r'(?m)^haproxy_server_status\{proxy="(?:nodes|hosts|anybody)".*state="UP"\} 1$'
+        return len(re.findall(pattern, metrics)) == 3 * len(self.lab.nodes)
 
     def refuses_clients(self):
         try:

@@ -43,6 +43,8 @@ def fixture_lab(deployment):
             node.start()
     deployment.wait_ready()
     for node in deployment.nodes:
+        # The cases wait for checks to fail, which HAProxy logs only if they have passed before.
+        wait_until(node.passes_all_checks, WAIT_TIMEOUT_S, f"the proxy of {node} sees all", 0.1)
         served_client(node)
     return deployment
 
