@@ -15,6 +15,7 @@ import pytest
 import guides
 from host import KERNEL_ABI
 from lab import build_directory, server_path
+from stalls import RELAXED_TIMEOUTS
 
 PROGRAMS = pathlib.Path(build_directory(), "src/cmd").absolute()
 BACKUP = pathlib.Path(__file__).absolute().parents[1] / "stored/0.11.0/erlmcp.backup"
@@ -104,13 +105,20 @@ def test_trial(tmp_path):
     if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
         pytest.skip("namespaces are not available")
     (tmp_path / "mcp.json").write_text(json.dumps({"mcpServers": {"notes": NOTES}}))
-    subprocess.run(
+    # A run stops at a step that an election interrupts, so a stall must not cause one.
+    settings = RELAXED_TIMEOUTS | {"PATH": f"{PROGRAMS}:/usr/bin:/usr/sbin", "no_proxy": "*"}
+    done = subprocess.run(
         [*unshare, "bash", "-ec", guides.EXPECT + TRIAL],
         cwd=tmp_path,
-        env={**os.environ, "PATH": f"{PROGRAMS}:/usr/bin:/usr/sbin", "no_proxy": "*"},
+        env=os.environ | settings,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
         timeout=600,
-        check=True,
+        check=False,
     )
+    print(done.stdout)
+    assert done.returncode == 0, " ".join(done.stdout.split())[-600:]
 
 
 class FakeHosts:
