@@ -213,7 +213,7 @@ def test_repeat_after_response():
 @pytest.mark.parametrize("place", ["owner", "other"])
 def test_resend_outlasts_its_call(place):
     """a resend without a key joins a running call, even if that ends while a third node is silent"""
-    arguments = {"line": "kept", "gate": "open"}
+    arguments = {"line": "kept", "gate": "open", "steps": 1}
     params = {"name": "write", "arguments": arguments}
     request = {"jsonrpc": "2.0", "id": 7, "method": "tools/call", "params": params}
     with Tools() as lab, concurrent.futures.ThreadPoolExecutor() as pool:

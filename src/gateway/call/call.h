@@ -150,7 +150,7 @@ struct gateway_call {
 	/* Read-only, and its client needs no journal yet: it can restart the call, or has no event
 	 * ID to resume from. */
 	bool late_journal;
-	bool is_slow;        /* with late_journal: it has been running for JOURNAL_DELAY_MS */
+	bool is_slow;        /* with late_journal: its client may have a restart ID */
 	bool second_attempt; /* its owner failed while is_slow was set */
 
 	/* Listeners */

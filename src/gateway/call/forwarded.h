@@ -11,7 +11,8 @@
  *
  * The owner sends:
  *
- *   FORWARD_SLOW      the call is slow, and its journal is delayed as requested
+ *   FORWARD_SLOW      the call is slow, and its journal is delayed as requested; from
+ *                     STATE_VERSION_0_12, the entry node assumes so after JOURNAL_DELAY_MS
  *   FORWARD_STARTED   the call has a journal
  *   FORWARD_NOTIFY    the payload is a batch of progress and log notifications; it does not imply
  *                     that the call has a journal

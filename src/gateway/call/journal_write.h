@@ -27,6 +27,9 @@ void gateway_call_plan_journal(struct gateway_call *call, const struct subscribe
  * JOURNAL_DELAY_MS and its client can resume streams. */
 void gateway_call_defer_journal(struct gateway_call *call);
 
+/* Handle a forwarded call that has taken JOURNAL_DELAY_MS without getting a journal. */
+void gateway_call_on_owner_slow(struct gateway_call *call);
+
 /* Record that the call's journal exists, and give resumable clients their first event ID. */
 void gateway_call_mark_journaled(struct gateway_call *call);
 
@@ -40,7 +43,7 @@ void gateway_call_journal_response(struct gateway_call *call);
 void gateway_call_journal_task(struct gateway_call *call);
 
 /* Start or restart the call's timer. After JOURNAL_DELAY_MS, a running call gets a journal or
- * is reported as slow, and a forwarded one starts to monitor its owner. */
+ * is reported as slow. So is a forwarded one, which also starts to monitor its owner. */
 void gateway_call_start_timer(struct gateway_call *call);
 
 /* Keep a follower without subscribers for LATE_JOURNAL_DELAY_MS, which gives even a busy node the

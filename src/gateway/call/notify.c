@@ -8,6 +8,7 @@
 #include "gateway/call/subscriber.h"
 #include "gateway/call/task.h"
 #include "gateway/core/session.h"
+#include "gateway/core/state.h"
 #include "lib/base/json_text.h"
 
 enum { NO_PROGRESS = -1 }; /* the progress value of a log message */
@@ -108,18 +109,31 @@ static bool holds_enough(const struct gateway_call *call)
 	return call->notifications.len >= NOTIFICATION_BUFFER_PAUSE;
 }
 
+/* Return whether the call can still end within JOURNAL_DELAY_MS. If so, the owner of a forwarded
+ * one needs the timer that gateway_call_defer_journal() has skipped. */
+static bool may_be_fast(struct gateway_call *call)
+{
+	const int64_t age_us = frontend_now_us(call->gateway->frontend) - call->received_us;
+
+	if (queue_empty(&call->timer.link))
+		return false;
+	if (call->is_slow && queue_empty(&call->subscribers) && age_us < JOURNAL_DELAY_MS * 1000L) {
+		call->is_slow = false;
+		timer_queue_add(call->gateway->calls->timers, &call->timer);
+	}
+	return !call->is_slow;
+}
+
 /* Returns true if the call needs its journal now. */
 static bool emit_notification(struct gateway_call *call, double progress, struct bytes_view text)
 {
-	const bool may_be_fast = !call->is_slow && !queue_empty(&call->timer.link);
-
 	if (!gateway_call_has_listeners(call))
 		return false;
 	if (call->notifications.len + text.len > NOTIFICATION_BUFFER_MAX)
 		gateway_call_send_held_notifications(call);
 	add_to_batch(&call->notifications, progress, text);
 	if (must_hold(call))
-		return !may_be_fast || holds_enough(call);
+		return !may_be_fast(call) || holds_enough(call);
 	gateway_call_send_held_notifications(call);
 	return false;
 }

@@ -244,8 +244,7 @@ static void on_owner_message(struct gateway_call *call, const struct forwarded_m
 
 	switch (f->type) {
 	case FORWARD_SLOW:
-		if (call->late_journal && call->replication == CALL_LOCAL)
-			gateway_call_report_slow(call, call->forward.target);
+		gateway_call_on_owner_slow(call);
 		break;
 	case FORWARD_STARTED:
 		on_started(call);

@@ -201,13 +201,16 @@ static void forward_request(struct gateway_call *call)
 	if (call->forward.epoch != call->owner.epoch)
 		call->forward.declined = 0;
 	call->forward.epoch = call->owner.epoch;
+
+	const bool seems_lost = call->replication == CALL_LOCAL && call->forward.declined == 0 &&
+	                        !frontend_process_is_available(f, call->owner.process);
+
 	frontend_begin_writes(f);
 	if (!forward_send_request(call))
 		gateway_call_retry_later(call);
-	if (call->replication == CALL_LOCAL && call->forward.declined == 0 &&
-	    !frontend_process_is_available(f, call->owner.process))
+	if (seems_lost || (call->late_journal && call->replication == CALL_LOCAL))
 		gateway_call_start_timer(call);
-	else
+	if (!seems_lost)
 		gateway_call_follow_journal(call);
 	frontend_end_writes(f);
 }
