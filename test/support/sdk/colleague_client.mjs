@@ -35,8 +35,8 @@ export class Colleague {
     this.name = name;
   }
 
-  // Follow redirects and submit forms until a page has finalText, or the client's callback receives a code. Returns that.
-  async browse(location, finalText) {
+  // Follow redirects and submit forms until a page matches finalPattern, or the client's callback receives a code. Returns that.
+  async browse(location, finalPattern) {
     let body;
     for (let step = 0; step < STEPS_MAX && !location.href.startsWith(CALLBACK); step++) {
       const jar = this.jars[location.host] ??= new Map();
@@ -44,7 +44,7 @@ export class Colleague {
       const response = await fetch(location, { method: body ? "POST" : "GET", body, headers, redirect: "manual" });
       for (const cookie of response.headers.getSetCookie()) jar.set(cookie.split("=")[0], cookie.split(";")[0]);
       const page = await response.text();
-      if (finalText && page.includes(finalText)) return;
+      if (finalPattern?.test(page)) return;
       let target = response.headers.get("Location") ?? attribute(page.match(/<meta http-equiv="refresh"[^>]*>/)?.[0] ?? "", "content")?.replace(/^.*?=/, "");
       [target, body] = target ? [target] : fillForm(page, this.name);
       location = new URL(target, location);

@@ -10,6 +10,8 @@ import { Colleague } from "./colleague_client.mjs";
 
 const CALLS_PER_TOKEN = 6; // the gateway limits the refreshes of a login per minute
 const PAUSE_MS = 800;
+// A node of 0.11.0 cannot read the notice of a later one, and only lists the connection.
+const CONNECTED = /is connected|Connected <time>[^<]*<\/time> UTC through /;
 const url = new URL(process.argv[2]);
 const metadata = await (await fetch(new URL("/.well-known/oauth-authorization-server", url))).json();
 let stopping = false;
@@ -26,7 +28,7 @@ async function work(user) {
   const colleague = new Colleague(user);
   const client = await colleague.connect(url);
   const invitation = await client.callTool({ name: await waitForTool(client, "connect", "whoami") });
-  await colleague.browse(new URL(invitation.content[0].text.match(/then retry: (\S+)/)[1]), "is connected");
+  await colleague.browse(new URL(invitation.content[0].text.match(/then retry: (\S+)/)[1]), CONNECTED);
   await waitForTool(client, "whoami");
   for (let i = 1, login = 0; !stopping; i++) {
     const since = Date.now();
