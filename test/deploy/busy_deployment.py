@@ -83,11 +83,10 @@ class BusyDeployment(Deployment):
     def allow(self, *groups):
         self.write("rules.json", {"rules": [{"groups": [g], "upstreams": ["*"]} for g in groups]})
 
-    def bootstrap(self):
+    def bootstrap(self, **other_servers):
         self.prepare(1, 2, 3)
-        self.write(
-            "servers.json", {"mcpServers": {state: {**SERVER, "state": state} for state in STATES}}
-        )
+        servers = {state: {**SERVER, "state": state} for state in STATES}
+        self.write("servers.json", {"mcpServers": servers | other_servers})
         self.allow("dev")
         output = self.play("-e", "erlmcp_bootstrap=true", "-vvv", "--diff")
         self.keys = [self.create_key(user, "dev") for user in ("ann", "bob")]

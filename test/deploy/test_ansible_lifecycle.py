@@ -1,18 +1,31 @@
 """Follows a cluster that the playbook manages through an upgrade, lost and added hosts, and a restore."""
 
+import contextlib
+
 import pytest
 
 import guides
 from busy_deployment import BusyDeployment
 from debian_package import package, previous_package
 from host import previous_tree
-from playbook import ANSIBLE, changes, skip_reason
+from note_takers import WRITERS, NoteTakers, notebook, print_notes
+from playbook import ANSIBLE, URL, changes, skip_reason
 from systemd_hosts import SystemdHosts, name
 
 pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("third-party program")]
 
 
 class Lifecycle(BusyDeployment):
+    @contextlib.contextmanager
+    def taking_notes(self):
+        keys = [self.create_key(user, "dev") for user in WRITERS]
+        trust = self.hosts.command("NODE_EXTRA_CA_CERTS=secrets/ca.pem")
+        with NoteTakers.start(f"{URL}/mcp/notebook", keys, trust) as writers:
+            writers.wait_at_home()
+            yield
+            writers.wait_at_home()
+        assert not writers.check("\n".join(self.on_all(print_notes("/var/cache/erlmcp/homes"))))
+
     def mistype_setting(self):
         self.variables["erlmcp_settings"] = {"TOKEN": "confidential", "OTHER": "{{ misspelled }}"}
         assert "confidential" not in self.play("-vvv", fails="Cannot evaluate erlmcp_settings")
@@ -25,7 +38,7 @@ class Lifecycle(BusyDeployment):
         self.variables["erlmcp_package"], self.playbook = str(new_package), ANSIBLE / "site.yml"
         assert " in place of " in self.play("--check", "--diff")
         assert self.on_all(running) == before
-        with self.under_load():
+        with self.under_load(), self.taking_notes():
             self.play()
         assert set(self.on_all(running)).isdisjoint(before)
 
@@ -76,14 +89,14 @@ class Lifecycle(BusyDeployment):
 
 
 def test_lifecycle(tmp_path):
-    """upgrading, replacing a host and adding one fail no call, and a scheduled backup restores a lost cluster"""
+    """upgrading, replacing a host and adding one fail no call, the upgrade loses no note, and a scheduled backup restores a lost cluster"""
     if reason := skip_reason():
         pytest.skip(reason)
     old, new = previous_package(tmp_path / "old"), package(tmp_path / "new")
     with SystemdHosts(3) as hosts:
         cluster = Lifecycle(hosts, old)
         cluster.playbook = previous_tree() / "deploy/ansible/site.yml"
-        cluster.bootstrap()
+        cluster.bootstrap(notebook=notebook())
         cluster.upgrade(new)
         cluster.mistype_setting()
         cluster.replace_host()

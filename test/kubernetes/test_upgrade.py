@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import json
-import pathlib
 import re
 import subprocess
 
@@ -12,7 +11,7 @@ import guides
 import images
 from cluster import TOP, WAIT_S, wait_for
 from host import previous_tree
-from lab import server_path
+from note_takers import WRITERS, NoteTakers, notebook, print_notes
 from release import (
     CHART,
     CLIENT_NAMESPACE,
@@ -31,17 +30,6 @@ from stalls import premise
 
 GUIDE = TOP / "doc" / "operations" / "upgrading.md"
 TRUST = "NODE_EXTRA_CA_CERTS=/tmp/ca.pem"
-RUN_COMMAND = """
-import { Client } from "@modelcontextprotocol/sdk/client/index.js";
-import { StreamableHTTPClientTransport } from "@modelcontextprotocol/sdk/client/streamableHttp.js";
-const [url, key, command] = process.argv.slice(1);
-const client = new Client({ name: "kubernetes-test", version: "1" });
-const requestInit = { headers: { Authorization: `Bearer ${key}` } };
-await client.connect(new StreamableHTTPClientTransport(new URL(url), { requestInit }));
-const { content } = await client.callTool({ name: "run", arguments: { command } });
-console.log(JSON.stringify(content.map((part) => part.text)));
-await client.close();
-"""
 
 
 def validate_with_new_image(release):
@@ -64,12 +52,6 @@ def check_downgrade(release):
     return release.cluster.run("bash", "-ec", script, check=False)
 
 
-def run_in_home(cluster, url, key, command):
-    """Have the upstream `shell` run a command for the key's user, and return the result's texts."""
-    node = ["env", TRUST, "node", "--input-type=module", "-e", RUN_COMMAND]
-    return json.loads(cluster.run(*IN_CLIENT_POD, *node, url + "/shell", key, command).stdout)
-
-
 def previous_values(site):
     """Values with an upstream that names a service on its own host, and clients that are pinned to a protocol version."""
     ledger = {
@@ -90,10 +72,7 @@ def previous_values(site):
         "upstreams": {
             "v1": {**upstream(0), "env": {"CACHE": "redis://localhost:6379"}},
             "v2": upstream(0, "shared"),
-            "shell": {
-                **upstream(0, "user"),
-                "args": ["-c", pathlib.Path(server_path("shell_server.sh")).read_text()],
-            },
+            "notebook": notebook(),
         },
         "auth": {"apiKeys": True, "rules": [{"groups": ["dev"], "upstreams": ["*"]}]},
         "tls": {"secretName": "erlmcp-tls", "http": True, "cluster": True},
@@ -128,7 +107,13 @@ def start_script(site):
         )
         return processes[-1]
 
-    for name in "auth_router", "colleague_client", "sign_in_provider", "signed_in_load":
+    for name in (
+        "auth_router",
+        "colleague_client",
+        "note_load",
+        "sign_in_provider",
+        "signed_in_load",
+    ):
         site.cluster.run(
             *IN_CLIENT_POD,
             "tee",
@@ -218,7 +203,7 @@ def ready_images(release):
 @pytest.mark.retry_on_stall
 @pytest.mark.parametrize("reuse", [False, True], ids=["values_file", "reuse_values"])
 def test_helm_upgrade(site, start_script, reuse):
-    """the new validate runs in an old pod, and `helm upgrade` fails no call and keeps sessions, credentials, blocks and homes"""
+    """the new validate runs in an old pod, and `helm upgrade` fails no call and keeps sessions, credentials, blocks and users' notes"""
     tree = previous_tree(installable=True)
     site.cluster.load(images.write("previous", tree, site.cluster.directory))
     release = Release(
@@ -266,6 +251,7 @@ def test_helm_upgrade(site, start_script, reuse):
     alice, blocked = (
         admin("key", "create", "--user", user, "--groups", "dev") for user in ("alice", "bob")
     )
+    writer_keys = [admin("key", "create", "--user", user, "--groups", "dev") for user in WRITERS]
     admin("user", "block", "bob")
     report = validate_with_new_image(release)
     assert report.returncode == 0 and "notes" not in report.stdout, report
@@ -283,12 +269,14 @@ def test_helm_upgrade(site, start_script, reuse):
     for section, members in changes.items():
         values[section] = {**values[section], **members}
     wait_for(lambda: outcomes(alice) == ["done"] * 2, "the proxies reach the members", 90)
-    if HAS_LANDLOCK:  # only a sandbox has homes
-        assert run_in_home(site.cluster, url, alice, "echo kept | tee $HOME/notes") == ["kept"]
     # The v1 clients never open a second session, so they are served only if theirs survives.
     with Clients(
         site.cluster, "load", url, variables=[TRUST, f"KEY={alice}"]
-    ) as clients, SignedInLoad(start_script("signed_in_load", url + "/notes")) as colleagues:
+    ) as clients, SignedInLoad(
+        start_script("signed_in_load", url + "/notes")
+    ) as colleagues, NoteTakers(
+        start_script("note_load", url + "/notebook", *writer_keys)
+    ) as writers:
 
         def check_served(old_pods):
             wanted = [
@@ -301,6 +289,7 @@ def test_helm_upgrade(site, start_script, reuse):
             colleagues.add_user()
             colleagues.wait_refreshed()
             clients.wait_served()
+            writers.wait_at_home()
             assert ready_images(release) == wanted
 
         check_served(3)
@@ -318,9 +307,10 @@ def test_helm_upgrade(site, start_script, reuse):
                 upgrade.result()
         wait_for(lambda: state_versions(release) == [5] * 3, "the state version is raised")
         check_served(0)
-    failed = clients.check("upgrade") + colleagues.failed()
+    script = print_notes("/opt/erlmcp/data/homes")
+    notes = "".join(release.execute(pod, "sh", "-c", script).stdout for pod in release.pods())
+    failed = clients.check("upgrade") + colleagues.failed() + writers.check(notes)
     assert outcomes(alice) == ["done"] * 2 and outcomes(blocked) == [403] * 2
-    assert not HAS_LANDLOCK or "kept" in run_in_home(site.cluster, url, alice, "cat $HOME/notes")
     assert release.status()["revision"]
     assert "the cluster state has version 5" in check_downgrade(release).stdout
     wait_for_doctor(release)

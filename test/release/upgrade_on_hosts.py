@@ -10,6 +10,7 @@ import contextlib
 import json
 import pathlib
 import re
+import subprocess
 import time
 
 import pytest
@@ -23,6 +24,7 @@ from http_upstream import Handler, HttpUpstream
 from identity_provider import AuthRouter, Script
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp_client import SESSIONLESS
+from note_takers import WRITERS, NoteTakers, notebook, print_notes
 from official_clients import OfficialClients
 from sign_in_cluster import CLIENT_ID, CLIENT_SECRET, SignInCluster
 from signed_in_load import TOKEN_LIFETIME_S, SignedInLoad
@@ -105,7 +107,7 @@ def previous_haproxy(lab, relaxed):
 @pytest.mark.default_timeouts
 def test_under_load(pytestconfig, leader_first, tls):
     """upgrading and rolling back one node, and then all, and then upgrading for good fails no call, and keeps sessions,
-    keys, blocks, logins and connected accounts"""
+    keys, blocks, logins, connected accounts and users' notes"""
     servers = {
         state: busy.upstream(state=state, sandbox=KERNEL_ABI > 0 and {"write": ["effects.txt"]})
         for state in STATES
@@ -118,6 +120,7 @@ def test_under_load(pytestconfig, leader_first, tls):
         public_url=PUBLIC_URL,
         web={"url": web.url},
         notes={"url": notes.url},
+        notebook=notebook(),
         **servers,
     ) as lab:
         lab.use_provider(provider.read()["issuer"])
@@ -141,7 +144,7 @@ def test_under_load(pytestconfig, leader_first, tls):
             lab.settings.update(RELAXED_TIMING)
         if tls:
             lab.enable_tls()
-        start_previous(lab, "web", "notes", *STATES)
+        start_previous(lab, "web", "notes", "notebook", *STATES)
         alice, bob, blocked, revoked = (
             team.create_key(lab.nodes[0], name, groups=group)
             for name, group in (
@@ -151,6 +154,7 @@ def test_under_load(pytestconfig, leader_first, tls):
                 ("dave", "dev"),
             )
         )
+        writer_keys = [team.create_key(lab.nodes[0], name, groups="dev") for name in WRITERS]
         lab.nodes[0].admin("user", "block", "carol")
         lab.nodes[0].admin("key", "revoke", revoked)
 
@@ -159,12 +163,15 @@ def test_under_load(pytestconfig, leader_first, tls):
             url, [*STATES, "web"], [alice, bob]
         ) as clients, SignedInLoad(
             Script("signed_in_load.mjs", url + "/notes").process
-        ) as colleagues:
+        ) as colleagues, NoteTakers.start(
+            url + "/notebook", writer_keys
+        ) as writers:
 
             def check_served():
                 colleagues.add_user()
                 colleagues.wait_refreshed()
                 clients.wait_served()
+                writers.wait_at_home()
 
             def replace(release, count):
                 for _ in range(count):
@@ -194,6 +201,8 @@ def test_under_load(pytestconfig, leader_first, tls):
         failed = [call for call in clients.calls() if "error" in call]
         print(f"# {len(clients.calls())} calls, {len(failed)} failed")
         clients.check(executions)
+        script = "; ".join(print_notes(f"{node.data}/homes") for node in lab.nodes)
+        failed += writers.check(subprocess.check_output(["sh", "-c", script], text=True))
         failed += colleagues.failed()
         premise(not failed, failed)
 
