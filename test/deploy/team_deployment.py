@@ -194,13 +194,14 @@ class Team(InitDeployment):
         steps = steps_in(self.shell("erlmcp init team --restore backup"))
         assert count_commands(steps) == {"node2": 3, "node3": 1, "node4": 1}
         self.follow(steps[:-1])
-        wait_until(self.is_ready, STEP_MAX_S, "the URL works")
+        # The alarm `restored` lasts until the review.
+        wait_until(lambda: self.is_ready("alarm"), STEP_MAX_S, "the URL works")
         assert "restored from a backup" in self.curl("/mcp")
         self.follow(steps[-1:])
         self.wait_healthy()
 
-    def is_ready(self):
-        return "ready: ok" in self.shell(
+    def is_ready(self, reason="ok"):
+        return f"ready: {reason}" in self.shell(
             f"curl -sS -m 60 --cacert ca.pem {URL}/readyz", check=False
         )
 
