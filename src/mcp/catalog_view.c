@@ -406,6 +406,37 @@ bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalo
 	return route.source != source || route.name != uri || view->budget == 0;
 }
 
+/* Return whether a template or skill of the source may cover URIs of a scheme that it does not
+ * list.
+ */
+static bool source_has_open_scheme(const struct catalog_source *s)
+{
+	const struct catalog_entry *template;
+	size_t position = 0;
+
+	while ((template = source_next(s, CATALOG_TEMPLATE, &position)) != NULL) {
+		if (template->name[strcspn(template->name, ":{")] == '{')
+			return true;
+	}
+	return s->has_skills;
+}
+
+bool catalog_view_owns_scheme(struct catalog_view *view, const struct catalog_source *source,
+                              const char *uri)
+{
+	const size_t len = strcspn(uri, ":");
+
+	if (uri[len] != ':' || strncmp(uri, CATALOG_URI_SCHEME, len + 1) == 0)
+		return false;
+	if (!source->serves_unlisted || !source_uses_scheme(view, source, uri))
+		return false;
+	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+		if (s != source && (source_uses_scheme(view, s, uri) || source_has_open_scheme(s)))
+			return false;
+	}
+	return view->budget > 0;
+}
+
 bool catalog_view_is_provisional(const struct catalog_view *view, enum catalog_kind kind)
 {
 	for (size_t i = 0; i < view->n; i++) {

@@ -100,6 +100,11 @@ bool catalog_source_selects(const struct catalog_source *source, enum catalog_ki
 bool catalog_view_needs_qualifier(struct catalog_view *view, const struct catalog_source *source,
                                   const char *uri);
 
+/* Return whether every URI with the scheme of uri reaches source without a qualifier. It may be
+ * false even so. This spares the lookups for a result with many links. */
+bool catalog_view_owns_scheme(struct catalog_view *view, const struct catalog_source *source,
+                              const char *uri);
+
 /* Return the length of the source's qualifier at the start of uri, or 0. */
 size_t catalog_source_qualifier_length(const struct catalog_source *source, const char *uri);
 

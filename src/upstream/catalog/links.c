@@ -6,6 +6,7 @@
 
 #include "lib/base/json_scan.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "mcp/apps.h"
 #include "mcp/capabilities.h"
 #include "mcp/catalog.h"
@@ -23,7 +24,9 @@ struct link_rewriter {
 	struct buf out;        /* the edited text; empty until the first change */
 	const uint8_t *copied; /* the end of the text that has been copied or skipped */
 	struct buf uri;        /* the current one, decoded */
-	bool item_has_page;    /* the current item links to a page, or embeds one */
+	bool has_seen_uri;     /* so own_scheme is set */
+	char own_scheme[32]; /* of the first URI, with its colon, if the source owns it; else "" */
+	bool item_has_page;  /* the current item links to a page, or embeds one */
 };
 
 /* The objects in a result's array, from the outside in. */
@@ -47,6 +50,20 @@ static bool is_external(const struct link_rewriter *rewriter, const char *uri)
 	       (!rewriter->source->serves_unlisted && strncasecmp(uri, "file:", 5) == 0);
 }
 
+/* The links of a result usually have one scheme, which no other source uses. */
+static bool has_own_scheme(struct link_rewriter *rewriter, const char *uri)
+{
+	if (!rewriter->has_seen_uri) {
+		const size_t len = strcspn(uri, ":") + 1;
+
+		rewriter->has_seen_uri = true;
+		if (len < sizeof rewriter->own_scheme &&
+		    catalog_view_owns_scheme(&rewriter->view, rewriter->source, uri))
+			memcpy(rewriter->own_scheme, uri, len);
+	}
+	return rewriter->own_scheme[0] != '\0' && text_starts_with(uri, rewriter->own_scheme);
+}
+
 /* Return what the client must put before uri, which may be nothing. */
 static const char *qualifier_of(struct link_rewriter *rewriter, const char *uri)
 {
@@ -58,6 +75,8 @@ static const char *qualifier_of(struct link_rewriter *rewriter, const char *uri)
 	if (requested != NULL &&
 	    strcmp(requested + catalog_source_qualifier_length(source, requested), uri) == 0)
 		return source->uri_prefix;
+	if (has_own_scheme(rewriter, uri))
+		return "";
 	if (is_external(rewriter, uri) &&
 	    catalog_view_find(&rewriter->view, CATALOG_RESOURCE, uri).entry == NULL)
 		return "";

@@ -225,6 +225,47 @@ TEST(overlapping_templates_are_qualified)
 	catalog_free(two);
 }
 
+/* Return whether the second source owns the scheme a:, after checking that against the lookups. */
+static bool owns_scheme_beside(enum catalog_kind kind, const char *other_names,
+                               bool serves_unlisted)
+{
+	static const char *const uris[] = {"a://1", "a://2", "a://v/3", "a:4"};
+	struct catalog *other = catalog_of(kind, other_names);
+	struct catalog *own = catalog_of(CATALOG_RESOURCE, "a://1 erlmcp://other/1 plain");
+	struct catalog_source sources[] = {{.name = "other",
+	                                    .uri_prefix = "erlmcp://other/",
+	                                    .catalog = other,
+	                                    .serves_unlisted = true,
+	                                    .has_skills = kind == CATALOG_SKILL},
+	                                   {.name = "own",
+	                                    .uri_prefix = "erlmcp://own/",
+	                                    .catalog = own,
+	                                    .serves_unlisted = serves_unlisted}};
+	struct catalog_view view = {.sources = sources, .n = 2, .budget = CATALOG_MESSAGE_BUDGET};
+	const bool owns = catalog_view_owns_scheme(&view, &sources[1], "a://1");
+
+	for (size_t i = 0; owns && i < sizeof uris / sizeof uris[0]; i++)
+		assert_false(catalog_view_needs_qualifier(&view, &sources[1], uris[i]));
+	assert_false(catalog_view_owns_scheme(&view, &sources[1], "z://1"));
+	assert_false(catalog_view_owns_scheme(&view, &sources[1], "erlmcp://other/1"));
+	assert_false(catalog_view_owns_scheme(&view, &sources[1], "plain"));
+	catalog_free(other);
+	catalog_free(own);
+	return owns;
+}
+
+TEST(a_scheme_is_owned_only_if_no_other_source_can_serve_it)
+{
+	assert_true(owns_scheme_beside(CATALOG_RESOURCE, "aa://1 b://1", true));
+	assert_true(owns_scheme_beside(CATALOG_TEMPLATE, "b://{+x}", true));
+	assert_false(owns_scheme_beside(CATALOG_RESOURCE, "b://1", false));
+	assert_false(owns_scheme_beside(CATALOG_RESOURCE, "a://2", true));
+	assert_false(owns_scheme_beside(CATALOG_TEMPLATE, "a://v/{x}", true));
+	assert_false(owns_scheme_beside(CATALOG_TEMPLATE, "{+uri}", true));
+	assert_false(owns_scheme_beside(CATALOG_TEMPLATE, "a{+rest}", true));
+	assert_false(owns_scheme_beside(CATALOG_SKILL, "", true));
+}
+
 TEST(an_unlisted_uri_belongs_to_the_only_source_with_its_scheme)
 {
 	struct catalog *one = catalog_of(CATALOG_RESOURCE, "a://1 a://2 c://1 cc://1 e://1 g://1");
