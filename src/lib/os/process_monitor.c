@@ -30,6 +30,8 @@ enum {
 	ANCESTORS_MAX = 64,   /* generations that one pass follows */
 	PROC_FILE_MAX = 8192, /* bytes read of a file */
 	RESCAN_INTERVAL_MS = 5000, /* for the descriptors of processes that seem idle */
+	QUIET_CPU_NS = 2000000,    /* a process that has used less since it was read is quiet */
+	QUIET_INTERVAL_MS = 10000, /* for all files of such processes */
 	BUFFER_BYTES = 1 << 20,    /* assumed for each socket and pipe */
 	THREAD_LISTINGS_MAX = 8,   /* attempts to find a thread that has not exited */
 	SPARE_FILES = 8,           /* kept open, and given up when fs.file-max is reached */
@@ -67,7 +69,7 @@ struct entry {
 	bool awaits_exec;   /* our child, which still shares our memory (subprocess_spawn.h) */
 	char state;         /* of its main thread */
 	bool is_new;        /* first seen in this pass */
-	bool has_slept;     /* since the previous pass, whose figures it keeps */
+	bool is_quiet;      /* it keeps the figures of the previous pass */
 	/* For a child, its process group as far as the pass after this one has listed it. */
 	struct process_resources listed;
 	bool demoted;
@@ -87,7 +89,8 @@ struct process_monitor {
 	void *arg;
 	uv_async_t async;
 	pthread_t thread;
-	struct table known;                     /* monitor thread only, as are the next two */
+	struct table known;                     /* monitor thread only, as are the next three */
+	bool is_routine;                        /* nothing but time has caused the latest pass */
 	struct host_load load;                  /* when the latest pass began */
 	int spare_fds[SPARE_FILES];             /* -1 if closed */
 	_Atomic pid_t runaways[RESOURCE_COUNT]; /* a group that exceeds this quota, or 0 */
@@ -342,18 +345,24 @@ static int64_t read_cpu_ns(clockid_t clock)
 	return (int64_t)used.tv_sec * 1000000000 + used.tv_nsec;
 }
 
-/* A process cannot take anything without running, and its clock is much cheaper to read than its
- * files. In a crowd, it may have woken up and still be waiting for a CPU. */
-static bool has_slept_since(const struct process_monitor *m, const struct entry *old)
+/* A process can take only as much as it runs, and its clock is much cheaper to read than its files.
+ * In a crowd, it may have woken up and still be waiting for a CPU. */
+static bool is_quiet_since(const struct process_monitor *m, const struct entry *old)
 {
-	return old->state == 'S' && old->cpu_ns != 0 && !is_host_crowded(m) &&
-	       read_cpu_ns(old->cpu_clock) == old->cpu_ns;
+	if (old->state != 'S' || old->cpu_ns == 0 || is_host_crowded(m))
+		return false;
+
+	const int64_t used_ns = read_cpu_ns(old->cpu_clock) - old->cpu_ns;
+
+	if (used_ns <= 0 || used_ns >= QUIET_CPU_NS || !m->is_routine)
+		return used_ns == 0;
+	return clock_ms(CLOCK_MONOTONIC) - old->scanned_ms < QUIET_INTERVAL_MS;
 }
 
 static void keep_figures(const struct entry *old, struct entry *ret)
 {
 	*ret = *old;
-	ret->has_slept = true;
+	ret->is_quiet = true;
 	ret->is_new = ret->demoted = ret->sample.busy = false;
 	ret->sample.resources.of[RESOURCE_RUNNABLE] = 0;
 	ret->listed = (struct process_resources){0};
@@ -370,7 +379,7 @@ static bool refresh_entry(const struct process_monitor *m, pid_t pid, ino_t inod
 		ret->start_time = old->start_time;
 		return true;
 	}
-	if (old != NULL && old->inode == inode && has_slept_since(m, old)) {
+	if (old != NULL && old->inode == inode && is_quiet_since(m, old)) {
 		keep_figures(old, ret);
 		return true;
 	}
@@ -476,13 +485,15 @@ static void measure_tree(struct process_monitor *m, struct entry *members, size_
 	const int64_t now_ms = clock_ms(CLOCK_MONOTONIC);
 	struct descriptor_scan scan = {.descriptors_max = m->quotas.of[RESOURCE_DESCRIPTORS],
 	                               .epoll_watches_max = m->quotas.of[RESOURCE_EPOLL_WATCHES]};
-	bool needs_scan = now_ms - members[0].scanned_ms >= RESCAN_INTERVAL_MS;
+	const int64_t age_ms = now_ms - members[0].scanned_ms;
+	bool needs_scan = false;
 	uint64_t runnable = 0;
 
-	for (size_t i = 0; i < n; i++)
-		needs_scan = needs_scan || members[i].sample.busy || members[i].descriptors.denied;
+	for (const struct entry *e = members; e < members + n && !needs_scan; e++)
+		needs_scan = e->sample.busy || e->descriptors.denied ||
+		             age_ms >= (e->is_quiet ? QUIET_INTERVAL_MS : RESCAN_INTERVAL_MS);
 	for (struct entry *e = members; e < members + n; e++) {
-		if (e->has_slept && !needs_scan)
+		if (e->is_quiet && !needs_scan)
 			continue;
 		read_usage(e, needs_scan ? &scan : NULL);
 		if (needs_scan)
@@ -618,9 +629,10 @@ static void *monitor_main(void *arg)
 		manage_spare_files(m);
 		free_now = host_memory_free(&m->limits);
 		load = host_load_read(m->limits.root);
-		if (rate == PROCESS_MONITOR_FAST || free_now + FREE_MEMORY_DROP < free_at_pass ||
-		    has_load_grown(m, &load) ||
-		    clock_ms(CLOCK_MONOTONIC) - passed_ms >= NORMAL_INTERVAL_MS) {
+		m->is_routine = rate != PROCESS_MONITOR_FAST &&
+		                free_now + FREE_MEMORY_DROP >= free_at_pass &&
+		                !has_load_grown(m, &load);
+		if (!m->is_routine || clock_ms(CLOCK_MONOTONIC) - passed_ms >= NORMAL_INTERVAL_MS) {
 			free_at_pass = free_now;
 			m->load = load;
 			passed_ms = clock_ms(CLOCK_MONOTONIC);

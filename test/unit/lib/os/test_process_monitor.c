@@ -1,4 +1,4 @@
-/* Tests that the monitor skips sleeping children, but not one that has run, however briefly. */
+/* Tests that the monitor skips quiet children, but not one that has run. */
 #include "lib/os/process_monitor.h"
 
 #include <stdio.h>
@@ -131,6 +131,30 @@ static int64_t cpu_ns_of_children(const struct fixture *f)
 		total += (int64_t)used.tv_sec * 1000000000 + used.tv_nsec;
 	}
 	return total;
+}
+
+/* Reports then come every second, and a quiet child would be read only in every tenth. */
+TEST(running_child_is_read_in_the_next_routine_pass)
+{
+	enum { RUNNING_NS = 2000000 };
+	struct fixture f = {.sequence = 0};
+	uint64_t memory;
+	int64_t cpu_ns;
+	pid_t child;
+
+	start(&f);
+	await_new_report(&f);
+	process_monitor_set_rate(f.monitor, PROCESS_MONITOR_NORMAL);
+	await_new_report(&f);
+	memory = f.memory;
+	cpu_ns = cpu_ns_of_children(&f);
+	while (cpu_ns_of_children(&f) - cpu_ns < (int64_t)CHILDREN * RUNNING_NS) {
+		assert_int_equal(write(f.commands[1], "x", 1), 1);
+		assert_int_equal(read(f.answers[0], &child, sizeof child), sizeof child);
+	}
+	await_new_report(&f);
+	assert_true(f.memory > memory);
+	stop(&f);
 }
 
 TEST(sleeping_child_is_skipped_until_it_runs)
