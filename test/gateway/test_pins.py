@@ -215,6 +215,8 @@ def test_mutating_calls_stay_mutating(lab):
     for user in users:
         user.node = lab.nodes[0]
         assert hints(user)["read"] and call_with_key(user, "web_read", "old") == "done"
+        user.headers["Erlmcp-Attempt"] = "first"  # its resend has overtaken it
+        assert call_with_key(user, "web_read", "old") == "done"
     assert len(lab.web.runs) == 2
     for user in users * 2:
         call_with_key(user, "web_read", "new")

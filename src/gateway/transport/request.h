@@ -281,8 +281,15 @@ struct mcp_request {
 	struct buf user_keys;
 	struct ipc_session user; /* points into user_keys */
 	/* Whether a call with the same Idempotency-Key was dispatched as mutating. It is read only
-	 * if the tool is now read-only, or if this may be a resend. */
-	enum { MARKER_UNREAD, MARKER_READING, MARKER_ABSENT, MARKER_FOUND } marker_state;
+	 * if the tool is now read-only, or if this may be a resend. While probing, it is part of
+	 * the next read. */
+	enum {
+		MARKER_UNREAD,
+		MARKER_READING,
+		MARKER_PROBING,
+		MARKER_ABSENT,
+		MARKER_FOUND
+	} marker_state;
 	bool marker_has_journal; /* sessionless: the journal of that call still exists */
 	bool has_inquired;       /* see gateway/call/delivery.h */
 	uint32_t resent_stream;  /* journal of a call that the inquiry found running, or 0 */
