@@ -98,7 +98,7 @@ def test_one_delay_serves_calls_and_idle_streams():
             [NODE, "broken_streams.mjs", gate, *urls], cwd=CLIENTS, env={}, timeout=180
         )
         seen = json.loads(output)
-        assert seen["idle"] > 1000  # it is behind 144 others, which return at 120 per second
+        assert seen["idle"] > 1000  # it is behind 144 others, which return at 60 per second
         assert seen["call_beside_ended_call"] == 400
         assert seen["call_after_idle_stream_reopened"] == 400
         assert seen["result"] == "done"

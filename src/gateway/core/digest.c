@@ -3,36 +3,60 @@
 #include <assert.h>
 #include <string.h>
 
+#include <openssl/core_names.h>
 #include <openssl/evp.h>
-#include <openssl/hmac.h>
 
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 
-static uint64_t keyed_digest(const uint8_t key[RESUME_TOKEN_KEY_BYTES], json_t *root)
+/* HMAC() looks its algorithms up in each call, which costs more than the digest of a request. */
+void gateway_digests_open(struct gateway *gw)
+{
+	char name[] = OSSL_DIGEST_NAME_SHA2_256;
+	const OSSL_PARAM params[] = {
+	    OSSL_PARAM_construct_utf8_string(OSSL_MAC_PARAM_DIGEST, name, 0), OSSL_PARAM_END};
+	EVP_MAC *hmac = EVP_MAC_fetch(NULL, OSSL_MAC_NAME_HMAC, NULL);
+
+	gw->hmac = hmac == NULL ? NULL : EVP_MAC_CTX_new(hmac);
+	EVP_MAC_free(hmac);
+
+	const bool is_ready = gw->hmac != NULL && EVP_MAC_CTX_set_params(gw->hmac, params) == 1;
+
+	assert(is_ready); /* with wrong digests, a call could run twice */
+}
+
+void gateway_digests_close(struct gateway *gw)
+{
+	EVP_MAC_CTX_free(gw->hmac);
+}
+
+static uint64_t keyed_digest(EVP_MAC_CTX *hmac, const uint8_t key[RESUME_TOKEN_KEY_BYTES],
+                             json_t *root)
 {
 	uint8_t hash[EVP_MAX_MD_SIZE] = {0};
 	json_auto_t *identity =
 	    json_object_get(root, GATEWAY_CONTEXT_KEY) == NULL ? NULL : call_context_identity(root);
 	uint64_t digest;
+	size_t len;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	rpc_put_value(&text, identity != NULL ? identity : root);
-	if (buf_status(&text) == ST_OK)
-		(void)HMAC(EVP_sha256(), key, RESUME_TOKEN_KEY_BYTES, text.base, text.len, hash,
-		           NULL);
+	if (buf_status(&text) == ST_OK &&
+	    EVP_MAC_init(hmac, key, RESUME_TOKEN_KEY_BYTES, NULL) == 1 &&
+	    EVP_MAC_update(hmac, text.base, text.len) == 1)
+		(void)EVP_MAC_final(hmac, hash, &len, sizeof hash);
 	memcpy(&digest, hash, sizeof digest);
 	return digest;
 }
 
 uint64_t gateway_json_digest(const struct gateway *gw, json_t *root)
 {
-	return keyed_digest(gw->digest_key, root);
+	return keyed_digest(gw->hmac, gw->digest_key, root);
 }
 
 uint64_t gateway_name_digest(const struct gateway *gw, json_t *name)
 {
-	return keyed_digest(gw->name_key, name);
+	return keyed_digest(gw->hmac, gw->name_key, name);
 }
 
 uint64_t gateway_principal_digest(const struct gateway *gw, const char *principal)

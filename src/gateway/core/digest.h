@@ -1,4 +1,4 @@
-/* Keyed digests that identify requests, callers and instances on every node. */
+/* Keyed digests that identify requests, callers and instances on every node. HTTP thread only. */
 #ifndef GATEWAY_CORE_DIGEST_H
 #define GATEWAY_CORE_DIGEST_H
 
@@ -10,6 +10,10 @@
 struct gateway;
 struct session_id;
 struct mcp_session;
+
+/* Set gw->hmac, which the other functions need, or release it. */
+void gateway_digests_open(struct gateway *gw);
+void gateway_digests_close(struct gateway *gw);
 
 /* Return a keyed digest of a JSON value (HMAC-SHA256, truncated to 64 bits). It is the same on all
  * nodes, so it can identify a retried request. It ignores the parts of a request's context that

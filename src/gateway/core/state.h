@@ -54,6 +54,7 @@ struct gateway {
 	uint64_t process;         /* cluster-wide ID of this process, from the replica */
 	bool closing;             /* the service is stopping: start no more writes */
 
+	struct evp_mac_ctx_st *hmac; /* for digest.h; owned */
 	/* HMAC key for internal IDs that clients never see (auth/digest_key.h). */
 	uint8_t name_key[RESUME_TOKEN_KEY_BYTES];
 	/* HMAC key for digests that clients can see (auth/digest_key.h). */

@@ -11,9 +11,9 @@
 
 enum {
 	/* Each reconnection costs two TLS handshakes, which must leave time for the calls. */
-	STREAMS_PER_STEP = 12,
+	STREAMS_PER_STEP = 6,
 	STEP_MS = 100,
-	RETRY_MAX_MS = 30000,
+	RETRY_MAX_MS = 60000,
 	/* With more streams than a team's, the schedule starts late. The load balancer spends that
 	 * time closing their connections, and the calls that the failure has held up go first. */
 	FEW_STREAMS_MAX = 150,

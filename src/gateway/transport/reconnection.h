@@ -2,8 +2,8 @@
  *
  * A node that fails cannot send a delay, so its clients must already hold the right ones. A call
  * should resume at once. Thousands of idle streams should not, because their TLS handshakes would
- * hold up the calls. Each idle stream therefore has a place in a schedule that brings back 120 per
- * second, however many are opened later. Above 3,100 streams, the rate grows instead of the delay.
+ * hold up the calls. Each idle stream therefore has a place in a schedule that brings back 60 per
+ * second, however many are opened later. Above 3,300 streams, the rate grows instead of the delay.
  *
  * The TypeScript SDK keeps only the last delay of any of its streams, which may be at different
  * nodes. So nodes tell each other which sessions have a call with a stream. Such a session is busy,
@@ -60,7 +60,7 @@ void idle_stream_open(struct idle_stream *stream, struct mcp_request *request);
 void idle_stream_close(struct idle_stream *stream);
 
 /* Return the delay in milliseconds that the caller is about to send on the stream. It is never over
- * 30 seconds. */
+ * a minute. */
 int idle_stream_take_delay_ms(struct idle_stream *stream);
 
 /* Send a shorter delay if most of the streams that were ahead in the schedule have gone. */
@@ -71,8 +71,8 @@ void idle_stream_advance(struct idle_stream *stream);
 void call_stream_open(struct call_stream *stream, const struct mcp_request *request);
 
 /* Return the delay in milliseconds for an idle stream that this node cannot serve. It is random,
- * and grows with the length of the outage, to between 10 and 25 seconds. It is never over 30
- * seconds. */
+ * and grows with the length of the outage, to between 10 and 25 seconds. It is never over a
+ * minute. */
 int reconnection_refusal_ms(const struct mcp_request *request);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "auth/identity/caller.h"
 #include "gateway/access/access.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/listener.h"
 #include "gateway/transport/response.h"
@@ -140,6 +141,7 @@ static int setup(void **state)
 	gateway.config.catalog = catalog;
 	assert_int_equal(access_open(&gateway), ST_OK);
 	listeners_new(&gateway);
+	gateway_digests_open(&gateway);
 	reconnections_new(&gateway);
 	catalog_changes_new(&gateway, &listeners_observer);
 	apply("a", "a");
@@ -176,6 +178,7 @@ static int teardown(void **state)
 	catalog_changes_free(gateway.changes);
 	free(gateway.listeners);
 	reconnections_free(&gateway);
+	gateway_digests_close(&gateway);
 	access_free(gateway.access);
 	catalog_free(catalog);
 	return 0;
@@ -281,13 +284,13 @@ static void report_busy(size_t client)
 }
 
 /* The first streams get their delays from a nearly empty node, and keep them. */
-TEST(streams_return_at_120_per_second)
+TEST(streams_return_at_60_per_second)
 {
 	for (size_t i = 0; i < CLIENTS; i++)
-		assert_int_equal(take_delay_ms(i), 3900 + i / 12 * 100);
+		assert_int_equal(take_delay_ms(i), 3900 + i / 6 * 100);
 	close_stream(500);
 	clients[500].listener = change_listener_open(&clients[500].response, NULL);
-	assert_int_equal(take_delay_ms(500), 8000);
+	assert_int_equal(take_delay_ms(500), 12200);
 }
 
 TEST(few_streams_start_to_return_at_once)
@@ -295,7 +298,7 @@ TEST(few_streams_start_to_return_at_once)
 	for (size_t i = 150; i < CLIENTS; i++)
 		close_stream(i);
 	assert_int_equal(take_delay_ms(0), 400);
-	assert_int_equal(take_delay_ms(149), 1600);
+	assert_int_equal(take_delay_ms(149), 2800);
 }
 
 TEST(late_start_is_taken_back_from_the_first_stream)
@@ -335,14 +338,14 @@ TEST(long_delay_returns_only_after_the_last_call)
 	assert_int_equal(clients[600].delay_ms, 0);
 	assert_int_equal(take_delay_ms(600), 400);
 	assert_int_equal(reconnection_refusal_ms(&clients[600].request), 400);
-	assert_int_equal(take_delay_ms(601), 8900);
+	assert_int_equal(take_delay_ms(601), 13900);
 	pass_seconds(8);
-	assert_int_equal(clients[600].delay_ms, 8900);
+	assert_int_equal(clients[600].delay_ms, 13900);
 }
 
 TEST(long_delay_that_crossed_a_report_is_taken_back)
 {
-	assert_int_equal(take_delay_ms(600), 8900);
+	assert_int_equal(take_delay_ms(600), 13900);
 	report_busy(600);
 	assert_int_equal(clients[600].delay_ms, 400);
 }
@@ -353,14 +356,14 @@ TEST(refused_streams_are_spread_by_the_last_count_before_the_outage)
 	is_serving = false;
 	close_streams();
 	(void)tick(1);
-	assert_delays_span(400, 8700);
+	assert_delays_span(400, 17000);
 }
 
-TEST(delay_is_at_most_30_seconds)
+TEST(delay_is_at_most_a_minute)
 {
 	enum { MORE = 9000 };
 	struct response *responses = calloc(MORE, sizeof *responses);
-	unsigned per_second[31] = {0};
+	unsigned per_second[61] = {0};
 
 	for (size_t i = 0; i < MORE; i++) {
 		responses[i] = clients[0].response;
@@ -372,13 +375,13 @@ TEST(delay_is_at_most_30_seconds)
 		    CONTAINER_OF(responses[i].source, struct change_listener, cleanup);
 		const int delay_ms = idle_stream_take_delay_ms(&listener->idle);
 
-		assert_in_range(delay_ms, 400, 30000);
-		assert_in_range(++per_second[delay_ms / 1000], 1, 390);
+		assert_in_range(delay_ms, 400, 60000);
+		assert_in_range(++per_second[delay_ms / 1000], 1, 180);
 	}
-	assert_delays_span(400, 30000);
+	assert_delays_span(400, 60000);
 	is_serving = false;
 	now_us += 60000000;
-	assert_delays_span(10000, 30000);
+	assert_delays_span(10000, 60000);
 	for (size_t i = 0; i < MORE; i++)
 		responses[i].source->run(responses[i].source);
 	free(responses);
