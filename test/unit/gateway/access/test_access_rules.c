@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gateway/core/digest.h"
+
 #include "testing.h"
 
 #include "auth/identity/caller.h"
@@ -414,6 +416,7 @@ TEST(committed_rules_that_cannot_be_loaded_deny_everything)
 	json_auto_t *valid = load("rules", "{'token': true, 'upstreams': ['*']}");
 	json_auto_t *invalid = load("rules", "{'token': true, 'upstreams': ['*'], 'new': 1}");
 
+	gateway_digests_open(&gateway);
 	assert_int_equal(access_open(&gateway), ST_OK);
 	assert_false(access_apply(&gateway, invalid, "file", false));
 	assert_false(access_apply(&gateway, json_null(), "file", false));
@@ -425,6 +428,7 @@ TEST(committed_rules_that_cannot_be_loaded_deny_everything)
 	assert_false(token_is_allowed(&gateway));
 	assert_null(access_document(&gateway));
 	access_free(gateway.access);
+	gateway_digests_close(&gateway);
 }
 
 /* The test gives different arguments the same digest, to see whether they are checked. */
@@ -449,6 +453,7 @@ TEST(verdicts_are_remembered_for_one_question)
 	    {CATALOG_TOOL, "x", "t", NULL, arguments, 7, NULL},
 	    {CATALOG_PROMPT, "u", "t", NULL, arguments, 7, NULL}};
 
+	gateway_digests_open(&gateway);
 	assert_int_equal(access_open(&gateway), ST_OK);
 	assert_true(access_apply(&gateway, rules, "file", false));
 	assert_true(access_allows(&gateway, &caller, &asked));
@@ -460,4 +465,5 @@ TEST(verdicts_are_remembered_for_one_question)
 	assert_true(access_apply(&gateway, none, "file", false));
 	assert_false(access_allows(&gateway, &caller, &asked));
 	access_free(gateway.access);
+	gateway_digests_close(&gateway);
 }

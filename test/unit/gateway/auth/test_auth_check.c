@@ -14,6 +14,7 @@
 #include "gateway/auth/auth.h"
 #include "gateway/auth/digest_key.h"
 #include "gateway/auth/resource_server.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/array.h"
@@ -348,6 +349,7 @@ static int setup(void **state)
 	                                              .admit = admit},
 	                           .now_us = 1,
 	                           .clocks_agree = true};
+	gateway_digests_open(&fixture.gateway);
 	auth_init(&fixture.request, &fixture.gateway, 1, on_lapse);
 	auth_state_open(&fixture.gateway);
 	api_key_format((const uint64_t[]){1 << 16, 2, 3, 4, 5}, fixture.key, fixture.key_id);
@@ -364,6 +366,7 @@ static int teardown(void **state)
 	access_free(fixture.gateway.access);
 	digest_key_free(fixture.gateway.digest_key_loader);
 	resource_server_free(fixture.gateway.config.oauth);
+	gateway_digests_close(&fixture.gateway);
 	return 0;
 }
 

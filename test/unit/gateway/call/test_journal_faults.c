@@ -19,6 +19,7 @@
 #include "gateway/call/peer.h"
 #include "gateway/call/route.h"
 #include "gateway/core/append.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/sealing.h"
 #include "replication/store/command.h"
 #include "replication/store/limits.h"
@@ -465,6 +466,7 @@ static int setup(UNUSED void **state)
 	    .client = {.ops = &ops, .stream = STREAM},
 	    .abort_reason = NOT_ABORTED};
 	assert_int_equal(uv_loop_init(&fixture.loop), 0);
+	gateway_digests_open(&fixture.gateway);
 	calls_open(&fixture.gateway, &fixture.loop);
 	return 0;
 }
@@ -476,6 +478,7 @@ static int teardown(UNUSED void **state)
 	calls_close(&fixture.gateway);
 	assert_int_equal(uv_run(&fixture.loop, UV_RUN_DEFAULT), 0);
 	calls_free(fixture.gateway.calls);
+	gateway_digests_close(&fixture.gateway);
 	quota_table_free(fixture.gateway.quotas);
 	buf_close(&fixture.unread);
 	return uv_loop_close(&fixture.loop);
