@@ -66,6 +66,8 @@ struct entry {
 	uint64_t shared_memory;
 	struct descriptor_usage descriptors;
 	int64_t scanned_ms; /* when its descriptors were last read */
+	int64_t read_ms;    /* likewise for its other files */
+	int64_t seen_ms;    /* when it was first listed */
 	bool awaits_exec;   /* our child, which still shares our memory (subprocess_spawn.h) */
 	char state;         /* of its main thread */
 	bool is_new;        /* first seen in this pass */
@@ -89,9 +91,10 @@ struct process_monitor {
 	void *arg;
 	uv_async_t async;
 	pthread_t thread;
-	struct table known;                     /* monitor thread only, as are the next three */
+	struct table known;                     /* monitor thread only, as are the next four */
 	bool is_routine;                        /* nothing but time has caused the latest pass */
-	struct host_load load;                  /* when the latest pass began */
+	int64_t pass_ms;                        /* when it began */
+	struct host_load load;                  /* at that time */
 	int spare_fds[SPARE_FILES];             /* -1 if closed */
 	_Atomic pid_t runaways[RESOURCE_COUNT]; /* a group that exceeds this quota, or 0 */
 	_Atomic pid_t demoted;                  /* the group that was demoted last, or 0 */
@@ -346,7 +349,8 @@ static int64_t read_cpu_ns(clockid_t clock)
 }
 
 /* A process can take only as much as it runs, and its clock is much cheaper to read than its files.
- * In a crowd, it may have woken up and still be waiting for a CPU. */
+ * In a crowd, it may have woken up and still be waiting for a CPU. A start that blocks on a disk
+ * does so with hardly any CPU time. */
 static bool is_quiet_since(const struct process_monitor *m, const struct entry *old)
 {
 	if (old->state != 'S' || old->cpu_ns == 0 || is_host_crowded(m))
@@ -356,7 +360,8 @@ static bool is_quiet_since(const struct process_monitor *m, const struct entry *
 
 	if (used_ns <= 0 || used_ns >= QUIET_CPU_NS || !m->is_routine)
 		return used_ns == 0;
-	return clock_ms(CLOCK_MONOTONIC) - old->scanned_ms < QUIET_INTERVAL_MS;
+	return m->pass_ms - old->seen_ms >= QUIET_INTERVAL_MS &&
+	       m->pass_ms - old->read_ms < QUIET_INTERVAL_MS;
 }
 
 static void keep_figures(const struct entry *old, struct entry *ret)
@@ -374,7 +379,8 @@ static bool refresh_entry(const struct process_monitor *m, pid_t pid, ino_t inod
 {
 	const struct entry *old = table_find(&m->known, pid);
 
-	*ret = (struct entry){.sample.pid = pid, .inode = inode};
+	*ret = (struct entry){
+	    .sample.pid = pid, .inode = inode, .read_ms = m->pass_ms, .seen_ms = m->pass_ms};
 	if (old != NULL && old->sample.root == 0 && old->inode == inode) {
 		ret->start_time = old->start_time;
 		return true;
@@ -397,6 +403,7 @@ static bool refresh_entry(const struct process_monitor *m, pid_t pid, ino_t inod
 	ret->shared_memory = old->shared_memory;
 	ret->descriptors = old->descriptors;
 	ret->scanned_ms = old->scanned_ms;
+	ret->seen_ms = old->seen_ms;
 	return true;
 }
 
@@ -617,7 +624,6 @@ static void *monitor_main(void *arg)
 	struct process_monitor *m = arg;
 	enum process_monitor_rate rate;
 	uint64_t free_at_pass = 0;
-	int64_t passed_ms = 0;
 	int64_t delay_ms = 0;
 
 	while ((rate = rest(m, delay_ms)) != PROCESS_MONITOR_OFF) {
@@ -632,10 +638,12 @@ static void *monitor_main(void *arg)
 		m->is_routine = rate != PROCESS_MONITOR_FAST &&
 		                free_now + FREE_MEMORY_DROP >= free_at_pass &&
 		                !has_load_grown(m, &load);
-		if (!m->is_routine || clock_ms(CLOCK_MONOTONIC) - passed_ms >= NORMAL_INTERVAL_MS) {
-			free_at_pass = free_now;
+		if (!m->is_routine ||
+		    clock_ms(CLOCK_MONOTONIC) - m->pass_ms >= NORMAL_INTERVAL_MS) {
+			/* What the quiet processes take together must also end their rest. */
+			free_at_pass = m->is_routine ? MAX(free_at_pass, free_now) : free_now;
 			m->load = load;
-			passed_ms = clock_ms(CLOCK_MONOTONIC);
+			m->pass_ms = clock_ms(CLOCK_MONOTONIC);
 			publish_report(m);
 		}
 		delay_ms = rate == PROCESS_MONITOR_FAST ? FAST_INTERVAL_MS : CHECK_INTERVAL_MS;

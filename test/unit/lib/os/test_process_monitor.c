@@ -136,7 +136,7 @@ static int64_t cpu_ns_of_children(const struct fixture *f)
 /* Reports then come every second, and a quiet child would be read only in every tenth. */
 TEST(running_child_is_read_in_the_next_routine_pass)
 {
-	enum { RUNNING_NS = 2000000 };
+	enum { RUNNING_NS = 2000000, YOUTH_S = 10 };
 	struct fixture f = {.sequence = 0};
 	uint64_t memory;
 	int64_t cpu_ns;
@@ -145,6 +145,7 @@ TEST(running_child_is_read_in_the_next_routine_pass)
 	start(&f);
 	await_new_report(&f);
 	process_monitor_set_rate(f.monitor, PROCESS_MONITOR_NORMAL);
+	(void)sleep(YOUTH_S); /* until then, no child counts as quiet */
 	await_new_report(&f);
 	memory = f.memory;
 	cpu_ns = cpu_ns_of_children(&f);
