@@ -78,7 +78,8 @@ def check_calls(user, nodes):
     held = next(user.ids) - 1
     for user.node, tool in itertools.product(nodes, ("all__echo", "all__write")):
         assert user.request("tools/call", name=tool)["error"]["data"]["limit"] == "principal_calls"
-    assert_limited(user.post("tools/call", name="all__echo"), "principal_calls")
+    # If the owner takes 20 ms to refuse, the entry node has already started a stream.
+    until_limited(lambda: user.post("tools/call", name="all__echo"), "principal_calls")
     assert notify(user, method="notifications/cancelled", params={"requestId": held}) == 202
     wait_until(
         lambda: "result" in user.request("tools/call", name="all__echo"),
