@@ -35,7 +35,7 @@ def notebook():
 
 def print_notes(homes):
     """Return a shell command that prints the notes in all homes of a node, including those set aside."""
-    return f"cat {homes}/*/home/notes || :"
+    return f"cat {homes}/*/*/notes || :"
 
 
 class NoteTakers(contextlib.AbstractContextManager):
