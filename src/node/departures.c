@@ -153,9 +153,10 @@ static struct standing find_standing(struct node *n, const char *name)
 		standing.is_running = member->self || member->reachable;
 		standing.is_in_plan = plan->id != 0 && (plan->subject == member->raft_id ||
 		                                        plan->other == member->raft_id);
+		/* Its own last report says that it hears itself, even after a crash. */
 		for (size_t to = 0; to < cluster->n_members && !member->dead; to++)
 			standing.is_running |=
-			    cluster->edges[i][to].known && cluster->edges[i][to].up;
+			    to != i && cluster->edges[i][to].known && cluster->edges[i][to].up;
 	}
 	return standing;
 }

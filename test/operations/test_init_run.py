@@ -107,6 +107,8 @@ def test_trial(tmp_path):
     (tmp_path / "mcp.json").write_text(json.dumps({"mcpServers": {"notes": NOTES}}))
     # A run stops at a step that an election interrupts, so a stall must not cause one.
     settings = RELAXED_TIMEOUTS | {"PATH": f"{PROGRAMS}:/usr/bin:/usr/sbin", "no_proxy": "*"}
+    # The new node then joins while the killed one's last report still counts as recent.
+    settings |= {"ERLMCP_DETECTION_MS": "12000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "24000"}
     done = subprocess.run(
         [*unshare, "bash", "-ec", guides.EXPECT + TRIAL],
         cwd=tmp_path,
