@@ -195,6 +195,8 @@ def test_resends_do_not_count_against_themselves(lab, name):
     caller = Caller(lab)
     with behind(lab, name) as relay:
         calls = [caller.begin() for _ in range(CALLS_MAX)]
+        # A health check that reached the dead node would start the resends, which would find it too.
+        relay.entry = lab.nodes[0]
         lab.nodes[1].kill9()
         try:
             relay.lose_entry()
