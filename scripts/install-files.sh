@@ -19,6 +19,9 @@ fail() {
 	exit 1
 }
 
+# If SSH drops, the output fails. A rerun would not know that a reload is still due.
+say() { (echo "$*") || :; }
+
 checksum() { md5sum <"$1" | cut -d ' ' -f 1; }
 
 destination() {
@@ -62,7 +65,7 @@ install_file() {
 		echo "$target $(checksum "$1")"
 	} | install -m 600 /dev/stdin $RECORD.new
 	mv $RECORD.new $RECORD
-	echo "Installed $target"
+	say "Installed $target"
 }
 
 install_balancer() {
@@ -72,7 +75,7 @@ install_balancer() {
 	echo "$report" | grep -F '[WARNING]' >&2 || :
 	for file in $(find haproxy -type f | sort); do install_file "$file" root 600; done
 	systemctl reload-or-restart haproxy
-	echo "Reloaded HAProxy"
+	say "Reloaded HAProxy"
 }
 
 install_node() {

@@ -124,6 +124,14 @@ check_node() {
 	fi
 }
 
+# A node that is down loses what its copies lack. That is not for init to accept while its disk works.
+check_removed_node() {
+	host=${1#*@}
+	has_fact "$host" data && ! has_fact "$host" active && ! has_left "$1" "$first" || return 0
+	obstacle "$host may have users' files, but its node is stopped. Start it, so that it hands them" \
+		"over, or fall back on their copies with \`$(admin_command "$first" "cluster leave $1")\`"
+}
+
 list_hosts_with() { for one in $(hosts_of "$nodes"); do ! has_fact "$one" "$1" || echo "$one"; done; }
 
 # Print the servers in force, or else those of the first day.
@@ -187,9 +195,10 @@ check_hosts() {
 	if on_hosts; then
 		command -v ssh >/dev/null || fail 1 "--run needs the ssh program; install it"
 		echo "Checking $(hosts_of "$nodes" | xargs)"
-		for host in $(hosts_of "$nodes"); do survey_host "$host" & done
+		for host in $(hosts_of "$nodes$removed_nodes"); do survey_host "$host" & done
 		wait
 		for node in $nodes; do check_node "$node"; done
+		for node in $removed_nodes; do check_removed_node "$node"; done
 		check_programs
 	elif is_loopback "$first"; then
 		PATH=$PATH:/usr/sbin command -v haproxy >/dev/null || obstacle "this machine lacks HAProxy; install it"
@@ -243,6 +252,9 @@ forget_pasted_steps() {
 plan_run() {
 	forget_pasted_steps
 	[ -z "$backup" ] || remember "$(restore_mark)"
+	if $restart && [ -z "$(list_pending restart)" ]; then
+		for host in $(list_hosts_with data); do remember "restart $host"; done
+	fi
 	new_nodes='' kept_nodes='' stopped_hosts='' removed_nodes=''
 	for node in $nodes; do
 		host=${node#*@}
@@ -254,13 +266,15 @@ plan_run() {
 		has_fact "$host" active && has_fact "$host" enabled || stopped_hosts="$stopped_hosts $host"
 		! uses_systemd || plan_updates "$host"
 	done
-	if $restart && [ -z "$(list_pending restart)" ]; then
-		for host in $(hosts_of "$kept_nodes"); do remember "restart $host"; done
-	fi
 	restart_hosts=
 	for host in $(list_pending restart); do
-		# A node that is about to start reads its settings anyway.
-		if has_fact "$host" active; then restart_hosts="$restart_hosts $host"; else forget "restart $host"; fi
+		if ! has_fact "$host" active; then
+			forget "restart $host" # it is about to start, and reads its settings anyway
+		elif serves "$host"; then
+			restart_hosts="$restart_hosts $host"
+		else
+			restart_hosts=" $host$restart_hosts" # until it is back, the cluster can spare no other
+		fi
 	done
 	for node in $(list_pending leave); do
 		lists_host "$nodes" "${node#*@}" || removed_nodes="$removed_nodes $node"

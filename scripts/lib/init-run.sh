@@ -194,7 +194,9 @@ run_steps() {
 	sed -i '/^restart \|^restore /!d' .pending
 	outcome=0
 	if [ -n "$backup" ]; then
-		echo "The cluster is restored. No server was called, because clients get 503 until your review."
+		result="The cluster is restored"
+		! has_fact "$first" data || result="$first already had data, so this run restored nothing there"
+		echo "$result. No server was called, because clients get 503 until your review."
 	else
 		call_server || outcome=1
 	fi

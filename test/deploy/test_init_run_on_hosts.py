@@ -19,7 +19,7 @@ from debian_package import STEP_MAX_S, package
 from lab import server_source, wait_until
 from playbook import skip_reason
 from systemd_hosts import SystemdHosts
-from team_deployment import GUIDE, Team
+from team_deployment import GUIDE, INSTALL_FILES, Team
 
 pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("third-party program")]
 
@@ -140,7 +140,16 @@ class Operator(Team):
         assert set(self.on_all(environment)) == {"ERLMCP_DRAIN_TIMEOUT=4m"}
         self.check_repeating("erlmcp init team --run")
 
+    def lose_the_output(self):
+        """HAProxy gets its new files even if nobody reads the installer's output any longer."""
+        newest = "pgrep -n -x haproxy"
+        before = self.hosts.ssh(1, newest)
+        self.shell("echo '# edited' >>team/haproxy/haproxy.cfg")
+        self.shell(f"tar -C team -cf - haproxy/haproxy.cfg | ssh node1 '{INSTALL_FILES} | true'")
+        wait_until(lambda: self.hosts.ssh(1, newest) != before, STEP_MAX_S, "HAProxy is reloaded")
+
     def restart(self):
+        self.lose_the_output()
         pids = self.pids()
         self.chore("erlmcp init team --run --restart")
         self.check_all_restarted(pids)

@@ -7,6 +7,7 @@ import hashlib
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 
@@ -19,6 +20,7 @@ from stalls import RELAXED_TIMEOUTS
 
 PROGRAMS = pathlib.Path(build_directory(), "src/cmd").absolute()
 BACKUP = pathlib.Path(__file__).absolute().parents[1] / "stored/0.11.0/erlmcp.backup"
+HOSTS = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
 NOTES = {
     "command": "python3",
     "args": [server_path("notebook_server.py")],
@@ -87,7 +89,10 @@ FAKE_SSH = r"""#!/bin/bash
 while [ "$1" = -o ]; do shift 2; done
 echo "$*" >>"$HOSTS/commands"
 [ -e "$HOSTS/$1" ] || { echo "ssh: Could not resolve hostname $1" >&2; exit 255; }
-case $* in *--dry-run*) echo "Connection to $1 closed" >&2 && exit 255 ;; esac
+case $* in
+*--dry-run* | *validate) echo "Connection to $1 closed" >&2 && exit 255 ;;
+*'status --json') exec cat "$HOSTS/$1.status" ;;
+esac
 [ "$2" != sudo ] || cat >/dev/null
 case $2 in
 *' programs '*) sed 's/^/lacks-program /' "$HOSTS/$1.lacks" ;;
@@ -135,6 +140,33 @@ class FakeHosts:
     def add(self, host, *facts, lacks=()):
         (self.hosts / host).write_text("".join(f"{fact}\n" for fact in facts))
         (self.hosts / f"{host}.lacks").write_text("".join(f"{name}\n" for name in lacks))
+
+    def deploy(self):
+        """Write a deployment, and make its three hosts look as if they ran it."""
+        (self.directory / "mcp.json").write_text('{"mcpServers": {}}')
+        assert self.init("--config", "mcp.json", *HOSTS).returncode == 0
+        for host in HOSTS:
+            self.run_node(host)
+
+    def run_node(self, host, state=("active", "enabled"), serves=True):
+        team = self.directory / "team"
+        sums = [
+            f"actual /etc/{place}/{path.name} {hashlib.md5(path.read_bytes()).hexdigest()}"
+            for place, source in (("erlmcp", host), ("haproxy", "haproxy"))
+            for path in (team / source).iterdir()
+            if path.is_file()
+        ]
+        self.add(host, *self.packages, "data", f"node erlmcp@{host}", *state, *sums)
+        members = [{"name": f"erlmcp@{one}", "member": True} for one in HOSTS]
+        status = {"serving": serves, "members": members}
+        (self.hosts / f"{host}.status").write_text(json.dumps(status))
+
+    def planned_restarts(self, *arguments):
+        """Return the hosts in the order of their restarts. The first of those fails."""
+        steps = self.directory / "team/steps.txt"
+        steps.unlink()
+        assert self.init("--run", *arguments).returncode == 1
+        return re.findall(r"ssh (\S+) sudo systemctl restart erlmcp", steps.read_text())
 
     def init(self, *arguments):
         return subprocess.run(
@@ -229,3 +261,30 @@ def test_empty_hosts_of_an_old_directory(tmp_path):
     fake.add("192.0.2.1", *fake.packages)
     [obstacle] = fake.obstacles()
     assert "name a backup with --restore" in obstacle
+
+
+def test_removal_of_a_stopped_node(tmp_path):
+    """a host whose disk still works is not removed without a handover"""
+    fake = FakeHosts(tmp_path)
+    fake.deploy()
+    fake.run_node(HOSTS[2], state=())
+    [obstacle] = fake.obstacles("--remove", HOSTS[2])
+    assert "its node is stopped" in obstacle
+    assert f"cluster leave erlmcp@{HOSTS[2]}" in obstacle
+
+
+def test_restart_with_one_edit(tmp_path):
+    """--restart covers all nodes, also if only one has a new setting"""
+    fake = FakeHosts(tmp_path)
+    fake.deploy()
+    with open(tmp_path / "team" / HOSTS[1] / "erlmcp.env", "a", encoding="utf-8") as file:
+        file.write("ERLMCP_DRAIN_TIMEOUT=4m\n")
+    assert fake.planned_restarts("--restart") == HOSTS
+
+
+def test_node_without_service_restarts_first(tmp_path):
+    """no other node may stop while a bad setting keeps one from serving"""
+    fake = FakeHosts(tmp_path)
+    fake.deploy()
+    fake.run_node(HOSTS[2], serves=False)
+    assert fake.planned_restarts("--restart") == [HOSTS[2], *HOSTS[:2]]
