@@ -198,21 +198,19 @@ def record_init(target, directory):
     pack(target, directory, ["team"])
 
 
-def fill_every_table(lab, contents, tree):
-    """tree is the source of the release that the nodes run."""
+def fill_every_table(lab, contents):
     wait_until(lambda: lab.rows()["record_keepers"], WAIT_TIMEOUT_S, "the state is upgraded")
     for key in contents["expiring_keys"]:
         assert team.User(lab.member, "kim", key).send_hello().status == 200
     contents["shared_secret"] = record_shared_secret(lab)
     contents["keys"][record_removal(lab)] = 401
-    if "home_deletions" in table_names(tree):
-        record_cleared_home(lab)
+    record_cleared_home(lab)
     contents["revoked_at_mail"] = record_revocation(lab, fill(lab, contents))
     rules = pathlib.Path(lab.directory, "rules.json")
     rules.write_text(json.dumps(RULES))
     lab.admin("apply", "--force", "--rules", str(rules))
     wait_until(
-        lambda: {name for name, rows in lab.rows().items() if rows} == table_names(tree),
+        lambda: {name for name, rows in lab.rows().items() if rows} == table_names(TOP),
         WAIT_TIMEOUT_S,
         "every table has a row",
     )
@@ -273,7 +271,7 @@ def test_record(tmp_path, inherited):
             fill(lab, contents, "old-")
         snapshots = {"ERLMCP_SNAPSHOT_THRESHOLD": "16", "ERLMCP_SNAPSHOT_TRAILING": "1"}
         run_as(lab, "erlmcp", **({} if inherited else snapshots))
-        fill_every_table(lab, contents, TOP)
+        fill_every_table(lab, contents)
         assert bool(files_of(lab.member, "raft", prefix="snapshot-")) != inherited
         finish(lab, contents, tmp_path)
         if not inherited:
@@ -313,6 +311,18 @@ def restore_on_small_disks(lab, backup, mounts):
         subprocess.run(["cp", "-aT", kept, homes], check=True)
 
 
+def withhold_home(lab, user, key):
+    """Start an instance of the name's first holder on the node that has the next holder's files."""
+    (home,) = lab.notebooks(user)
+    owner = lab.node(home["node"])
+    for node in lab.others(owner):
+        lab.admin("drain", node=node)
+    save_note(owner, key, f"of the first {user}")
+    for node in lab.others(owner):
+        lab.admin("drain", "--cancel", node=node)
+    wait_for_home(lab, user, "withheld")
+
+
 def set_home_aside(lab, user, key):
     save_note(lab.member, key, "original")
     owner = lab.node(wait_for_home(lab, user, "original")["node"])
@@ -331,15 +341,34 @@ def exceed_quota(lab, user, key):
     wait_for_home(lab, user, "over quota")
 
 
+def record_copy(lab, user):
+    """Write a file, and wait until another member has the pack of its home."""
+    key, line = create_key(lab, user), f"only {user} wrote this"
+    save_note(lab.member, key, line)
+    owner = wait_for_home(lab, user, "original")["node"]
+    wait_until(lambda: "copy_node" in lab.notebooks(user)[0], WAIT_TIMEOUT_S, "it has a copy")
+    return {"key": key, "node": owner, "notes": line + "\n"}
+
+
+def record_scheduled_backups(lab, target):
+    """Merge a backup of each member with its packs, as the manual asks operators to."""
+    directory = pathlib.Path(lab.directory, "backups")
+    directory.mkdir()
+    for node in lab.nodes:
+        backup = str(directory / f"{node.host}.backup")
+        lab.admin("backup", backup, node=node)
+        lab.admin("backup", "packs", backup, node=node)
+    pack(target, lab.directory, ["backups"])
+
+
 def test_record_members(tmp_path):
-    """Three members of the previous release after a restore, which suspends keys and withholds a home."""
-    previous = previous_release("erlmcp-admin")
-    target = new_set(f"{version_of(previous)}-members")
+    """Three members after a restore, which suspends keys and withholds a home."""
+    target = new_set(f"{version_of(PROGRAM)}-members")
     contents = {"members": 3, "keys": {}, "people": [], "calls": [], "suspended": ["sam"]}
     with StoredCluster(3) as lab, contextlib.ExitStack() as mounts:
-        contents["expiring_keys"] = start_in_the_past(lab, previous)
+        contents["expiring_keys"] = start_in_the_past(lab, "erlmcp")
         return_to_the_present(lab)
-        run_as(lab, previous)
+        run_as(lab, "erlmcp")
         contents["keys"][create_key(lab, "sam")] = 401
         keys = {user: create_key(lab, user) for user in ("gina", "ida", "olga")}
         backup = f"{lab.directory}/earlier.backup"
@@ -350,12 +379,13 @@ def test_record_members(tmp_path):
         stop(lab)
 
         restore_on_small_disks(lab, backup, mounts)
-        run_as(lab, previous)
+        run_as(lab, "erlmcp")
         lab.admin("key", "reinstate", "--except", "sam")
-        fill_every_table(lab, contents, previous_tree())
-        save_note(lab.member, keys["gina"], "of the first gina")
-        wait_for_home(lab, "gina", "withheld")
+        fill_every_table(lab, contents)
+        withhold_home(lab, "gina", keys["gina"])
         set_home_aside(lab, "ida", keys["ida"])
+        contents["copied"] = record_copy(lab, "paul")
+        record_scheduled_backups(lab, tmp_path / "backups.tar.xz")
         exceed_quota(lab, "olga", keys["olga"])
         contents["homes"] = {
             user: {

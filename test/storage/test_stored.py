@@ -21,6 +21,10 @@ from sign_in_cluster import CLIENT_ID
 from stored import SETS, StoredCluster, first_home_name, table_names
 
 each_set = pytest.mark.parametrize("name", sorted(path.name for path in SETS.iterdir()))
+each_set_with_packs = pytest.mark.parametrize(
+    "name", sorted(path.parent.name for path in SETS.glob("*/backups.tar.xz"))
+)
+needs_sandbox = pytest.mark.skipif(KERNEL_ABI < 1, reason="only a sandbox has homes")
 
 
 def unpack(archive, directory):
@@ -147,6 +151,18 @@ class Opened(StoredCluster):
             user = team.User(self.member, "holder", self.contents["calls"][0]["key"]).initialize()
             assert call_when_listed(user, "wiki_env").split()[1] == token
 
+    def check_copied_home(self, node):
+        """The notes come from a pack, so the model is told how old they are."""
+        copied = self.contents["copied"]
+        user = team.User(node, "holder", copied["key"]).initialize()
+
+        def load():
+            response = user.request("tools/call", name="notebook_load", arguments={})
+            texts = [item["text"] for item in response.get("result", {}).get("content", [])]
+            return copied["notes"] in texts and texts
+
+        assert "restored" in str(wait_until(load, WAIT_TIMEOUT_S, "the notes are back"))
+
 
 def call_when_listed(user, tool):
     wait_until(lambda: tool in str(user.request("tools/list")), WAIT_TIMEOUT_S, f"{tool} is listed")
@@ -241,6 +257,30 @@ def test_backup(name):
             user = Client(lab, person["name"]).redeem().user(lab.member).initialize()
             token = call_when_listed(user, "tracker_env").split()[1]
             assert token == f"of-{person['name']}"
+
+
+@needs_sandbox
+@each_set_with_packs
+def test_copy_of_a_home(name):
+    """a home comes back from its copy if its own member returns without its disk"""
+    with Opened(name) as lab:
+        lost = lab.node(lab.contents["copied"]["node"])
+        lost.wipe()
+        lab.start()
+        lab.check_copied_home(lab.others(lost)[0])
+
+
+@needs_sandbox
+@each_set_with_packs
+def test_packs_of_a_backup(name):
+    """the members' merged backups bring a home back"""
+    with Opened(name, n_nodes=1) as lab:
+        unpack(SETS / name / "backups.tar.xz", lab.directory)
+        lab.member.wipe()
+        lab.admin("restore", f"{lab.directory}/backups/3.backup")
+        lab.start()
+        lab.admin("key", "reinstate")
+        lab.check_copied_home(lab.member)
 
 
 @pytest.mark.parametrize(
