@@ -197,6 +197,9 @@ plan_additions() {
 		[ "$(is_loopback "$host" && echo y)" = "$(is_loopback "$first" && echo y)" ] ||
 			fail 64 "other hosts cannot reach a node on a loopback address; use only loopback addresses, or none"
 	done
+	[ -n "$new_nodes" ] || return 0
+	shared=$(addresses_of "$nodes" | tr ' ' '\n' | sort | uniq -d | xargs)
+	[ -z "$shared" ] || fail 64 "two of $(hosts_of "$nodes")have the address $shared; give each host only one name"
 }
 
 check_restore() {

@@ -113,7 +113,7 @@ host=$({
 [ -n "$host" ] || fail "this host has no node yet; install its whole directory"
 has_edits=false
 for file in $(find . -type f -printf '%P\n' | sort); do check_file "$file"; done
-! $has_edits || fail "nothing was installed. Make all of these changes in the deployment too, and repeat the command with --force"
+! $has_edits || fail "nothing was installed. Make all of these changes in the deployment too, and repeat the tar command with --force at its end"
 # HAProxy comes first, because the node's public.pem must not be newer than what clients see.
 [ ! -d haproxy ] || install_balancer
 [ ! -d "$host" ] || install_node

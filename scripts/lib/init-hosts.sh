@@ -78,6 +78,9 @@ check_installed_files() {
 			obstacle "$1 has data, and another $name than $dir/$1; use the directory that set it up," \
 				"or finish the rotation by hand (doc/operations/rotating-secrets.md)"
 	done
+	port=$(read_setting "$1" ERLMCP_HTTP_PORT)
+	[ ! -e "$dir/haproxy/haproxy.cfg" ] || grep -Eq "^\s*server $1 \S+:${port:-8080}\b" "$dir/haproxy/haproxy.cfg" ||
+		obstacle "$dir/haproxy/haproxy.cfg does not lead to the node of $1; put port ${port:-8080} in its server lines"
 	list_outdated "$1" | while IFS= read -r file; do
 		modified=$(fact "$1" "modified $(installed_path "$file")")
 		case $file in
@@ -109,7 +112,7 @@ check_node() {
 	host=${1#*@}
 	if has_fact "$host" unreachable; then
 		obstacle "cannot reach $host with SSH: $(tail -n 1 "$scratch/errors-$host" | tr -d '\r')." \
-			"\`ssh $host true\` must work without a prompt; if the host is lost, name it with --remove"
+			"\`ssh $host true\` must work without a prompt; if a member is lost, name it with --remove"
 		return
 	fi
 	! has_fact "$host" lacks-sudo || obstacle "$host needs sudo without a password for your SSH user"

@@ -289,6 +289,7 @@ store_secrets() {
 		is_done has_secret "$secret" && continue
 		! $running || ask "Put the value of $secret in $caller_directory/$secret.token." has_file "$secret.token"
 		step "$(admin_command "$first" "secret set $secret") <$secret.token"
+		! $running || tell "Delete $secret.token, which the cluster has stored."
 	done
 }
 

@@ -50,6 +50,7 @@ echo first-token >notes.token
 run 0 "${first_day[@]}"
 expect 'Called notes_load through https://127.0.0.1:8443/mcp' <output
 expect 'key create --user' <output
+expect 'Delete notes.token' <output
 [ "$(admin 1 key list --json)" = '[]' ]
 
 secret=$(admin 1 secret list --json)
@@ -288,3 +289,24 @@ def test_node_without_service_restarts_first(tmp_path):
     fake.deploy()
     fake.run_node(HOSTS[2], serves=False)
     assert fake.planned_restarts("--restart") == [HOSTS[2], *HOSTS[:2]]
+
+
+def test_port_that_the_balancer_lacks(tmp_path):
+    """no node is restarted on a port to which HAProxy sends nothing"""
+    fake = FakeHosts(tmp_path)
+    fake.deploy()
+    with open(tmp_path / "team" / HOSTS[0] / "erlmcp.env", "a", encoding="utf-8") as file:
+        file.write("ERLMCP_HTTP_PORT=808\n")
+    [obstacle] = fake.obstacles()
+    assert "put port 808 in its server lines" in obstacle
+
+
+def test_second_name_of_a_host(tmp_path):
+    """a member is not taken for a new host with old data"""
+    fake = FakeHosts(tmp_path)
+    fake.deploy()
+    (fake.hosts / "getent").write_text(f"#!/bin/sh\necho {HOSTS[0]} STREAM\n")
+    (fake.hosts / "getent").chmod(0o755)
+    done = fake.init("--run", "alias.example.com")
+    assert done.returncode == 64
+    assert f"have the address {HOSTS[0]}" in done.stderr
