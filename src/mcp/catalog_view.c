@@ -97,7 +97,7 @@ static const struct catalog_entry *source_find_skill_of(const struct catalog_sou
                                                         const char *uri)
 {
 	/* too large to clear for each link of a result */
-	[[gnu::uninitialized]] char name[CATALOG_NAME_MAX + sizeof SKILL_URI_SUFFIX];
+	__attribute__((uninitialized)) char name[CATALOG_NAME_MAX + sizeof SKILL_URI_SUFFIX];
 	const struct catalog_entry *skill = NULL;
 
 	for (size_t len = 0;

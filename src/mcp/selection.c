@@ -31,7 +31,7 @@ static bool includes_everything(const json_t *selection)
 bool selection_includes(const json_t *selection, enum catalog_kind kind, const char *prefix,
                         const char *name)
 {
-	[[gnu::uninitialized]] char prefixed[2 * CATALOG_NAME_MAX]; /* too large to clear */
+	__attribute__((uninitialized)) char prefixed[2 * CATALOG_NAME_MAX]; /* too large to clear */
 	const json_t *patterns;
 
 	if (includes_everything(selection))

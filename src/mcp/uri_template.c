@@ -117,7 +117,7 @@ static bool advance_literal(struct matcher *m, const char *text, size_t n, size_
 
 bool uri_template_match(const char *pattern, const char *uri, size_t len, size_t *budget)
 {
-	[[gnu::uninitialized]] struct matcher m; /* too large to clear each time */
+	__attribute__((uninitialized)) struct matcher m; /* too large to clear each time */
 
 	if (len > URI_TEMPLATE_URI_MAX)
 		return false;

@@ -139,7 +139,7 @@ static void link_write_async(struct net_conn *c)
  * if an error closed the connection. */
 static enum status link_try_write(struct net_conn *c, const struct link_chunk *chunks, size_t n)
 {
-	[[gnu::uninitialized]] uv_buf_t bufs[LINK_CHUNKS_MAX]; /* too large to clear each time */
+	__attribute__((uninitialized)) uv_buf_t bufs[LINK_CHUNKS_MAX]; /* too large to clear */
 	size_t bytes = 0;
 	int rc;
 
@@ -167,7 +167,7 @@ static enum status link_try_write(struct net_conn *c, const struct link_chunk *c
 static bool link_encrypt_batch(struct net_conn *c, const struct link_chunk *chunks, size_t n)
 {
 	const size_t limit = LINK_WRITE_MAX - c->secure.output.len;
-	[[gnu::uninitialized]] uint8_t plain[LINK_WRITE_MAX]; /* too large to clear each time */
+	__attribute__((uninitialized)) uint8_t plain[LINK_WRITE_MAX]; /* too large to clear */
 	size_t len = 0;
 
 	for (size_t i = 0; i < n && len < limit; i++) {

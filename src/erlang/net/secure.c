@@ -170,7 +170,7 @@ static void fail_stream(struct net_conn *c, enum status st)
 /* Deliver all complete records of the stream's input. */
 static void decrypt_input(struct net_conn *c)
 {
-	[[gnu::uninitialized]] uint8_t plain[TLS_RECORD_MAX]; /* too large to clear each time */
+	__attribute__((uninitialized)) uint8_t plain[TLS_RECORD_MAX]; /* too large to clear */
 	enum status st = ST_OK;
 	size_t len;
 

@@ -65,10 +65,11 @@ TEST(handshake_has_an_ephemeral_key_and_no_tickets)
 
 TEST(server_accepts_its_other_secret_also_after_a_retry)
 {
+	char other_group[] = "P-384";
 	struct pair p;
 
 	open_pair(&p, "old", "new", "old");
-	assert_int_equal(SSL_set1_groups_list(p.server, "P-384"), 1);
+	assert_int_equal(SSL_set1_groups_list(p.server, other_group), 1);
 	assert_true(shake_hands(&p));
 	assert_true(SSL_is_init_finished(p.server));
 	close_pair(&p);
