@@ -15,7 +15,7 @@ gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wa
   'write_ahead': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_process_id,--wrap=frontend_is_draining,--wrap=frontend_state_version',
     '-Wl,--wrap=frontend_state,--wrap=audit_log_format,--wrap=line_writer_status,--wrap=state_put,--wrap=state_unset'],
   'auth_check': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_agreed_wall_ms,--wrap=frontend_clocks_agree',
-    '-Wl,--wrap=frontend_is_local,--wrap=frontend_is_serving,--wrap=frontend_mirror_table,--wrap=frontend_confirm',
+    '-Wl,--wrap=frontend_is_local,--wrap=frontend_is_remote,--wrap=frontend_is_serving,--wrap=frontend_mirror_table,--wrap=frontend_confirm',
     '-Wl,--wrap=frontend_defer_admission,--wrap=frontend_resume_admission,--wrap=frontend_set_alarm',
     '-Wl,--wrap=frontend_wall_ms,--wrap=frontend_random,--wrap=frontend_table_submit,--wrap=frontend_state_version'],
   'journal_faults': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wall_ms,--wrap=frontend_random,--wrap=frontend_process_id',

@@ -19,6 +19,7 @@
 #include "gateway/frontend/tables.h"
 #include "lib/base/array.h"
 #include "lib/base/base64.h"
+#include "lib/http/forwarding.h"
 #include "testing.h"
 
 enum { NOW_MS = 1000000, MIRRORS_MAX = 8, HEAD_MAX = 4096 };
@@ -65,6 +66,8 @@ void __wrap_frontend_table_submit(struct frontend *f, struct replica_request *re
 uint32_t __wrap_frontend_state_version(const struct frontend *f);
 bool __wrap_frontend_clocks_agree(const struct frontend *f);
 bool __wrap_frontend_is_local(const struct frontend *f, uint64_t connection);
+bool __wrap_frontend_is_remote(const struct frontend *f, uint64_t connection,
+                               const struct http_head *head);
 bool __wrap_frontend_is_serving(const struct frontend *f);
 void __wrap_frontend_mirror_table(struct frontend *f, struct table_mirror *mirror);
 void __wrap_frontend_confirm(struct frontend *f, struct replica_request *req);
@@ -122,6 +125,12 @@ bool __wrap_frontend_is_local(const struct frontend *f, uint64_t connection)
 	(void)f;
 	(void)connection;
 	return fixture.is_local;
+}
+
+bool __wrap_frontend_is_remote(const struct frontend *f, uint64_t connection,
+                               const struct http_head *head)
+{
+	return !__wrap_frontend_is_local(f, connection) || http_is_forwarded_from_remote(head);
 }
 
 bool __wrap_frontend_is_serving(const struct frontend *f)
